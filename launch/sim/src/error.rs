@@ -1,4 +1,4 @@
-//! Errors of sources.
+//! The errors of the sources in this crate: the simulators and the CSV player.
 //!
 //! ```
 //! let error = tidewire_sim::SimError::NoReader { topic: "quotes".into(), reader: "recorder".into(), seconds: 5.0 };

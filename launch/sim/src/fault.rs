@@ -1,8 +1,9 @@
-//! Fault injection: the schedule, and its announcement as the ground truth for detectors.
+//! Decides when a simulator has which fault.
 //!
-//! A schedule is drawn from a seed before the first sample, so two runs with one seed break at the
-//! same seconds. The start of a fault goes out on topic `truth` with `end_ns` 0; its end updates
-//! the same instance.
+//! The user's [`Plan`] and a seed determine a [`Schedule`], so two runs with one seed break at the
+//! same seconds. A [`Clock`] follows the schedule in simulated time. The simulators apply its
+//! active fault, and [`Truth`](crate::source::Truth) announces it as the ground truth for
+//! detectors.
 //!
 //! ```
 //! use tidewire_sim::fault::{Kind, Plan, Schedule};
@@ -17,6 +18,14 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde::{Deserialize, Serialize};
 
+/// This separates the schedule's random numbers from those of the physics, which has the same seed.
+/// Changing one must not shift the other.
+const SEED_SALT: u64 = 0xf_a017_5eed;
+
+/// Faults are this far apart on average, even if the plan leaves no time between them.
+const MIN_MEAN_GAP_S: f64 = 1.0;
+
+/// A kind of fault. Each simulator ignores the kinds of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -103,7 +112,7 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Its progress at `t` seconds: 0 at the start, 1 at the end.
+    /// Returns the fault's progress at `t` seconds: 0 at the start, 1 at the end.
     pub fn progress(&self, t: f64) -> f64 {
         ((t - self.start_s) / (self.end_s - self.start_s)).clamp(0.0, 1.0)
     }
@@ -114,16 +123,15 @@ impl Fault {
 pub struct Schedule {
     plan: Plan,
     rng: StdRng,
-    after_s: f64,
-    made: u32,
+    earliest_start_s: f64,
+    last_id: u32,
 }
 
 impl Schedule {
     /// The schedule of `plan` for `seed`.
     pub fn new(plan: &Plan, seed: u64) -> Self {
-        // Not the stream the physics draws from: changing one must not shift the other.
-        let rng = StdRng::seed_from_u64(seed ^ 0xf_a017_5eed);
-        Self { plan: plan.clone(), rng, after_s: plan.first_s, made: 0 }
+        let rng = StdRng::seed_from_u64(seed ^ SEED_SALT);
+        Self { plan: plan.clone(), rng, earliest_start_s: plan.first_s, last_id: 0 }
     }
 }
 
@@ -135,15 +143,18 @@ impl Iterator for Schedule {
             return None;
         }
         let kind = self.plan.kinds[self.rng.random_range(0..self.plan.kinds.len())];
-        let default_duration =
+        let duration_s =
             if self.plan.lasts_s > 0.0 { self.plan.lasts_s } else { kind.default_duration() };
-        let slack = (self.plan.every_s - default_duration).max(1.0);
-        let start_s = self.after_s + self.rng.random_range(0.0..slack / 2.0);
-        let end_s = start_s + default_duration;
-        // At least a quarter of the slack is healthy again before the next one.
-        self.after_s = end_s + slack * self.rng.random_range(0.25..1.25);
-        self.made += 1;
-        Some(Fault { id: self.made, kind, start_s, end_s })
+
+        // The healthy gap is drawn in two parts, before and after the fault. They average a quarter
+        // and three quarters of the mean gap, and the second is at least a quarter of it.
+        let mean_gap_s = (self.plan.every_s - duration_s).max(MIN_MEAN_GAP_S);
+        let start_s = self.earliest_start_s + self.rng.random_range(0.0..mean_gap_s / 2.0);
+        let end_s = start_s + duration_s;
+        self.earliest_start_s = end_s + mean_gap_s * self.rng.random_range(0.25..1.25);
+
+        self.last_id += 1;
+        Some(Fault { id: self.last_id, kind, start_s, end_s })
     }
 }
 
@@ -170,13 +181,13 @@ impl Clock {
         Self { schedule, next, active: None }
     }
 
-    /// Advances to `t` seconds; call with growing `t`.
+    /// Advances to `t` seconds, which must not decrease. One call reports at most one change.
     pub fn advance(&mut self, t: f64) -> Option<Change> {
-        if let Some(active) = self.active.take_if(|f| t >= f.end_s) {
+        if let Some(active) = self.active.take_if(|fault| t >= fault.end_s) {
             return Some(Change::Ended(active));
         }
         if self.active.is_none()
-            && let Some(fault) = self.next.take_if(|f| t >= f.start_s)
+            && let Some(fault) = self.next.take_if(|fault| t >= fault.start_s)
         {
             self.next = self.schedule.next();
             self.active = Some(fault.clone());

@@ -31,21 +31,29 @@ pub fn quantise(value: f64, lsb: f64) -> f64 {
 pub struct Wander {
     value: f64,
     mean: f64,
-    keep: f64,
-    kick: f64,
+    /// The share of the deviation from the mean that is left after one step.
+    retention: f64,
+    /// The standard deviation of the noise that each step adds.
+    step_sigma: f64,
 }
 
 impl Wander {
     /// A process around `mean` with standard deviation `sigma` and correlation time `tau` (s),
     /// stepped `rate` times a second.
     pub fn new(mean: f64, sigma: f64, tau: f64, rate: f64) -> Self {
-        let keep = (-1.0 / (tau * rate)).exp();
-        Self { value: mean, mean, keep, kick: sigma * (1.0 - keep * keep).sqrt() }
+        let retention = (-1.0 / (tau * rate)).exp();
+        Self {
+            value: mean,
+            mean,
+            retention,
+            step_sigma: sigma * (1.0 - retention * retention).sqrt(),
+        }
     }
 
     /// Advances one step and returns the new value.
     pub fn step(&mut self, rng: &mut impl Rng) -> f64 {
-        self.value = self.mean + (self.value - self.mean) * self.keep + self.kick * gauss(rng);
+        self.value =
+            self.mean + (self.value - self.mean) * self.retention + self.step_sigma * gauss(rng);
         self.value
     }
 
@@ -55,7 +63,8 @@ impl Wander {
     }
 }
 
-/// A lightly damped mode of a structure: a two-pole filter, impulse-invariant.
+/// A lightly damped mode of a structure, as an impulse-invariant two-pole filter:
+/// `y = a1 * y1 + a2 * y2 + gain * force`, where `y1` and `y2` are the last two responses.
 #[derive(Clone, Debug)]
 pub struct Resonator {
     a1: f64,
@@ -69,10 +78,16 @@ impl Resonator {
     /// A mode at `frequency` Hz with damping ratio `zeta`, stepped `rate` times a second. A unit
     /// impulse makes it ring with an amplitude near one.
     pub fn new(frequency: f64, zeta: f64, rate: f64) -> Self {
-        let w = TAU * frequency / rate;
-        let r = (-zeta * w).exp();
-        let damped = w * (1.0 - zeta * zeta).sqrt();
-        Self { a1: 2.0 * r * damped.cos(), a2: -r * r, gain: damped.sin().abs(), y1: 0.0, y2: 0.0 }
+        let radians_per_step = TAU * frequency / rate;
+        let pole_radius = (-zeta * radians_per_step).exp();
+        let pole_angle = radians_per_step * (1.0 - zeta * zeta).sqrt();
+        Self {
+            a1: 2.0 * pole_radius * pole_angle.cos(),
+            a2: -pole_radius * pole_radius,
+            gain: pole_angle.sin().abs(),
+            y1: 0.0,
+            y2: 0.0,
+        }
     }
 
     /// Advances one step under `force` and returns the response.

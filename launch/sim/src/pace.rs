@@ -1,4 +1,7 @@
-//! Fixed-rate ticks on absolute deadlines: no drift, and a late wake-up makes a batch.
+//! Paces a simulator in real time, with ticks at a fixed rate.
+//!
+//! Tick `n` is due `n` periods after the start, so errors do not add up. After a late wake-up, the
+//! missed ticks come as one batch.
 //!
 //! ```
 //! use std::sync::atomic::AtomicBool;
@@ -19,7 +22,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::latency::{Stage, Stopwatch};
 
 /// The longest single sleep, so that a stop is seen soon at low rates.
-const MAX_SLEEP: Duration = Duration::from_millis(50);
+pub(crate) const MAX_SLEEP: Duration = Duration::from_millis(50);
 
 /// Beyond this lag (a stopped process, a suspended laptop) missed ticks are skipped, not made up.
 const MAX_LAG: Duration = Duration::from_secs(1);
@@ -28,54 +31,67 @@ const MAX_LAG: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Pacer {
     start: Instant,
-    period: f64,
+    period_s: f64,
+    /// The number of ticks that were handed out or skipped.
     done: u64,
     skipped: u64,
-    late: Option<Stopwatch>,
+    /// This reports how late each tick was, if the process measures latencies.
+    wake_latency: Option<Stopwatch>,
 }
 
 impl Pacer {
     /// Ticks `rate` times a second from now on; the first one falls due at once.
     pub fn new(rate: f64) -> Self {
-        let late = Stopwatch::new(Stage::Wake, "");
-        Self { start: Instant::now(), period: 1.0 / rate, done: 0, skipped: 0, late }
+        let wake_latency = Stopwatch::new(Stage::Wake, "");
+        Self { start: Instant::now(), period_s: 1.0 / rate, done: 0, skipped: 0, wake_latency }
     }
 
-    /// Sleeps until at least one tick is due and returns how many are; 0 once `stop` is set.
+    /// Sleeps until at least one tick is due, and returns how many are. Returns 0 if `stop` is set.
     pub fn wait(&mut self, stop: &AtomicBool) -> u64 {
-        loop {
-            if stop.load(Ordering::Relaxed) {
-                return 0;
-            }
+        while !stop.load(Ordering::Relaxed) {
             let now = self.start.elapsed();
-            let due = (now.as_secs_f64() / self.period) as u64 + 1;
-            let next = Duration::from_secs_f64(self.done as f64 * self.period);
-            if due > self.done {
-                let mut ticks = due - self.done;
-                let max_ticks = ((MAX_LAG.as_secs_f64() / self.period) as u64).max(1);
-                if ticks > max_ticks {
-                    self.skipped += ticks - max_ticks;
-                    ticks = max_ticks;
-                }
-                if let Some(late) = &self.late {
-                    for tick in due - ticks..due {
-                        late.note(
-                            ((now.as_secs_f64() - tick as f64 * self.period) * 1e9) as i64,
-                            1,
-                        );
-                    }
-                }
-                self.done = due;
-                return ticks;
+            let due_in_total = (now.as_secs_f64() / self.period_s) as u64 + 1;
+            let next_tick = Duration::from_secs_f64(self.done as f64 * self.period_s);
+            if due_in_total > self.done {
+                return self.take_batch(due_in_total, now);
             }
-            std::thread::sleep(next.saturating_sub(now).min(MAX_SLEEP));
+            std::thread::sleep(next_tick.saturating_sub(now).min(MAX_SLEEP));
         }
+        0
+    }
+
+    /// Marks all due ticks as done, and returns how many of them are recent enough to be run.
+    fn take_batch(&mut self, due_in_total: u64, now: Duration) -> u64 {
+        let pending = due_in_total - self.done;
+        let max_batch = ((MAX_LAG.as_secs_f64() / self.period_s) as u64).max(1);
+        let batch = pending.min(max_batch);
+        self.skipped += pending - batch;
+        self.done = due_in_total;
+
+        if let Some(stopwatch) = &self.wake_latency {
+            for tick in due_in_total - batch..due_in_total {
+                let late_s = now.as_secs_f64() - tick as f64 * self.period_s;
+                stopwatch.note((late_s * 1e9) as i64, 1);
+            }
+        }
+        batch
     }
 
     /// Numbers the ticks from 0 as they fall due, until `stop` is set. Skipped ones get no number.
     pub(crate) fn ticks(mut self, stop: &AtomicBool) -> impl Iterator<Item = u64> {
-        let batches = std::iter::repeat_with(move || self.wait(stop)).take_while(|due| *due > 0);
-        batches.flat_map(|due| 0..due).zip(0..).map(|(_, tick)| tick)
+        let mut next_tick = 0;
+        let mut batch_end = 0;
+        std::iter::from_fn(move || {
+            if next_tick == batch_end {
+                match self.wait(stop) {
+                    0 => return None,
+                    batch => batch_end += batch,
+                }
+            }
+            let tick = next_tick;
+            next_tick += 1;
+            Some(tick)
+        })
     }
 
     /// Time since the first tick.

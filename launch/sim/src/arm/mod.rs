@@ -34,6 +34,23 @@ pub use node::run;
 /// IMU samples a second; joint states come at half of it.
 pub const RATE: f64 = 200.0;
 
+// These are the standard deviations of the sensors' errors, each in the unit of its sensor.
+const POSITION_NOISE: f64 = 2e-5;
+const VELOCITY_NOISE: f64 = 2e-3;
+const EFFORT_NOISE: f64 = 0.25;
+const GYRO_BIAS: f64 = 0.002;
+const GYRO_NOISE: f64 = 0.003;
+const ACCELEROMETER_NOISE: f64 = 0.03;
+
+/// In a collision, something leans on the elbow with this torque.
+const COLLISION_TORQUE_NM: f64 = 45.0;
+const ELBOW: usize = 2;
+
+// The shock of a collision is a damped oscillation, which rings out within a fifth of a second.
+const SHOCK_PEAK_M_PER_S2: f64 = 18.0;
+const SHOCK_DECAY_S: f64 = 0.06;
+const SHOCK_RAD_PER_S: f64 = 220.0;
+
 /// What a launch file or `tidewire sim arm` may set.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -55,11 +72,11 @@ impl Default for Options {
 /// What the drives report.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Joints {
-    /// rad.
+    /// The angles in rad.
     pub position: [f64; JOINTS],
-    /// rad/s.
+    /// The speeds in rad/s.
     pub velocity: [f64; JOINTS],
-    /// N·m.
+    /// The torques in N·m.
     pub effort: [f64; JOINTS],
 }
 
@@ -68,9 +85,9 @@ pub struct Joints {
 pub struct Inertial {
     /// Unit quaternion (x, y, z, w) from the IMU's frame to the base's.
     pub orientation: [f64; 4],
-    /// rad/s.
+    /// The rates of turn in rad/s.
     pub angular_velocity: [f64; 3],
-    /// m/s²; specific force, so gravity shows as +9.8 upwards.
+    /// The specific force in m/s², so gravity shows as +9.8 upwards.
     pub linear_acceleration: [f64; 3],
 }
 
@@ -79,20 +96,28 @@ pub struct Inertial {
 pub struct Arm {
     rng: StdRng,
     trajectory: Trajectory,
+    /// The simulated time, in seconds since the start.
     t: f64,
     gyro_bias: [f64; 3],
-    hit: Option<f64>,
+    /// For how long the current collision has lasted, if there is one.
+    collision_age_s: Option<f64>,
 }
 
 impl Arm {
     /// An arm at rest in its home pose.
     pub fn new(options: &Options) -> Self {
         let mut rng = StdRng::seed_from_u64(options.seed);
-        let gyro_bias = [0; 3].map(|_| 0.002 * gauss(&mut rng));
-        Self { rng, trajectory: Trajectory::new(options.seed), t: 0.0, gyro_bias, hit: None }
+        let gyro_bias = std::array::from_fn(|_| GYRO_BIAS * gauss(&mut rng));
+        Self {
+            rng,
+            trajectory: Trajectory::new(options.seed),
+            t: 0.0,
+            gyro_bias,
+            collision_age_s: None,
+        }
     }
 
-    /// Moves on to `t` seconds after the start; `t` grows.
+    /// Moves on to `t` seconds after the start. `t` must not decrease from call to call.
     pub fn advance(&mut self, t: f64) {
         self.t = t;
         self.trajectory.advance(t);
@@ -100,42 +125,45 @@ impl Arm {
 
     /// Applies the active fault, or none.
     pub fn fault(&mut self, fault: Option<&Fault>) {
-        self.hit = fault.filter(|f| f.kind == Kind::Collision).map(|f| self.t - f.start_s);
+        let collision = fault.filter(|fault| fault.kind == Kind::Collision);
+        self.collision_age_s = collision.map(|collision| self.t - collision.start_s);
     }
 
-    /// Joint states now.
+    /// Reads the joints' sensors at the current time.
     pub fn joints(&mut self) -> Joints {
         let [position, velocity, acceleration] = self.trajectory.at(self.t);
         let mut effort = dynamics::effort(&position, &velocity, &acceleration);
-        if self.hit.is_some() {
-            // Something leans on the elbow.
-            effort[2] -= 45.0;
+        if self.collision_age_s.is_some() {
+            effort[ELBOW] -= COLLISION_TORQUE_NM;
         }
-        let mut noisy =
-            |values: [f64; JOINTS], sigma: f64| values.map(|v| v + sigma * gauss(&mut self.rng));
+
+        let mut noisy = |values: [f64; JOINTS], sigma: f64| {
+            values.map(|value| value + sigma * gauss(&mut self.rng))
+        };
         Joints {
-            position: noisy(position, 2e-5),
-            velocity: noisy(velocity, 2e-3),
-            effort: noisy(effort, 0.25),
+            position: noisy(position, POSITION_NOISE),
+            velocity: noisy(velocity, VELOCITY_NOISE),
+            effort: noisy(effort, EFFORT_NOISE),
         }
     }
 
-    /// The IMU now.
+    /// Reads the IMU at the current time.
     pub fn imu(&mut self) -> Inertial {
         let wrist = Wrist::at(&self.trajectory, self.t);
         let mut force = wrist.specific_force;
-        if let Some(since) = self.hit {
-            // The shock rings out within a fifth of a second.
-            force[0] += 18.0 * (-since / 0.06).exp() * (220.0 * since).cos();
+        if let Some(age_s) = self.collision_age_s {
+            let amplitude = SHOCK_PEAK_M_PER_S2 * (-age_s / SHOCK_DECAY_S).exp();
+            force[0] += amplitude * (SHOCK_RAD_PER_S * age_s).cos();
         }
+
         let rng = &mut self.rng;
         let bias = self.gyro_bias;
         Inertial {
             orientation: wrist.orientation,
             angular_velocity: std::array::from_fn(|i| {
-                wrist.angular_velocity[i] + bias[i] + 0.003 * gauss(rng)
+                wrist.angular_velocity[i] + bias[i] + GYRO_NOISE * gauss(rng)
             }),
-            linear_acceleration: force.map(|v| v + 0.03 * gauss(rng)),
+            linear_acceleration: force.map(|value| value + ACCELEROMETER_NOISE * gauss(rng)),
         }
     }
 }

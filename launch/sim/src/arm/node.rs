@@ -1,3 +1,7 @@
+//! Runs the simulated [`Arm`] in real time, and publishes its sensors on the bus.
+//!
+//! The topic `truth` announces the injected faults, so that detectors can be scored against it.
+
 use std::sync::atomic::AtomicBool;
 
 use tidewire_bus::Participant;
@@ -22,6 +26,8 @@ pub fn run(
         wiring.writer::<JointState>(participant, "joint_states", Qos::reliable(), stats)?;
     let mut truth =
         Truth::new(participant, wiring, stats, &options.point, &options.faults, options.seed)?;
+
+    // A reader would miss the samples that are written before it has matched.
     imu.wait(wiring, participant, stop)?;
     joint_states.wait(wiring, participant, stop)?;
     truth.wait(participant, stop)?;
@@ -32,6 +38,7 @@ pub fn run(
         let t = tick as f64 / RATE;
         arm.advance(t);
         arm.fault(truth.advance(t));
+
         let inertial = arm.imu();
         imu.write(&Imu {
             point: options.point.clone(),
@@ -49,6 +56,7 @@ pub fn run(
             });
         }
     }
+
     imu.finish();
     joint_states.finish();
     truth.finish();

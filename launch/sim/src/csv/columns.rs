@@ -1,4 +1,8 @@
-//! Pairs the columns of a header with the members of an IDL struct.
+//! Relates the columns of a CSV file to the members of the IDL struct that its rows are sent as.
+//!
+//! If the user names a type, [`pair`] finds the column of each member. Otherwise a type is declared
+//! from the header. Names are compared in their [`normal`] form, without case and punctuation. The
+//! member `point` needs no column: it can hold the collection point, the name of the data's source.
 //!
 //! ```
 //! use tidewire_sim::csv::columns::{member_name, normal};
@@ -17,29 +21,33 @@ use crate::error::SimError;
 
 pub use tidewire_csv::normal;
 
-/// An IDL member name for a column header.
+/// An IDL name must start with a letter, so any other name gets this prefix.
+const NAME_PREFIX: &str = "c_";
+
+/// Converts a column's header to a member name in snake case.
 pub fn member_name(header: &str) -> String {
     let mut name = String::new();
-    let mut before = ' ';
-    for c in header.chars().flat_map(plain) {
+    let mut previous = ' ';
+    for c in header.chars().flat_map(transliterate) {
         if c.is_ascii_alphanumeric() {
-            let starts_word =
-                c.is_ascii_uppercase() && (before.is_ascii_lowercase() || before.is_ascii_digit());
-            if starts_word || (!before.is_ascii_alphanumeric() && !name.is_empty()) {
+            let is_camel_hump = c.is_ascii_uppercase()
+                && (previous.is_ascii_lowercase() || previous.is_ascii_digit());
+            let follows_separator = !previous.is_ascii_alphanumeric() && !name.is_empty();
+            if is_camel_hump || follows_separator {
                 name.push('_');
             }
             name.push(c.to_ascii_lowercase());
         }
-        before = c;
+        previous = c;
     }
     if !name.starts_with(|c: char| c.is_ascii_lowercase()) {
-        name.insert_str(0, "c_");
+        name.insert_str(0, NAME_PREFIX);
     }
     name
 }
 
 /// Transliterates letters with diacritics, and superscripts: IDL names are ASCII.
-fn plain(c: char) -> impl Iterator<Item = char> {
+fn transliterate(c: char) -> impl Iterator<Item = char> {
     let text = match c {
         'ä' | 'æ' => "ae",
         'ö' | 'ø' | 'œ' => "oe",
@@ -65,50 +73,70 @@ fn plain(c: char) -> impl Iterator<Item = char> {
         '³' => "3",
         _ => "",
     };
-    let other = text.is_empty().then_some(c);
-    text.chars().chain(other)
+    let unchanged = text.is_empty().then_some(c);
+    text.chars().chain(unchanged)
 }
 
 /// The IDL text of a struct with a key `point` and a double for each column.
 pub fn idl(module: &str, name: &str, columns: &[String]) -> String {
-    let members = columns.iter().map(|column| ("double", member_name(column)));
-    structure(module, name, &members.collect::<Vec<_>>())
+    let members =
+        columns.iter().map(|column| NewMember { idl_type: "double", name: member_name(column) });
+    struct_idl(module, name, &members.collect::<Vec<_>>())
 }
 
-/// The IDL text of a struct with a member for each column, and where each member takes its value from. The key `point`
-/// is the column of this name if there is one.
+struct NewMember {
+    idl_type: &'static str,
+    name: String,
+}
+
+/// Returns the IDL text of a struct for these columns, and the origin of each member's value.
+/// The first member is the key `point`. It is the column of that name, if there is one.
 pub(super) fn declare(module: &str, name: &str, columns: &[&Column]) -> (String, Vec<Origin>) {
-    let is_point = |column: &&Column| normal(&column.name) == "point";
-    let point = columns.iter().position(is_point);
-    let mut origins = vec![point.map_or(Origin::Point, Origin::Column)];
-    let mut members: Vec<(&str, String)> = Vec::new();
-    for (at, column) in columns.iter().enumerate().filter(|(at, _)| Some(*at) != point) {
-        let kind = match column.kind {
+    let point_column = columns.iter().position(|column| normal(&column.name) == "point");
+    let mut origins = vec![point_column.map_or(Origin::Point, Origin::Column)];
+
+    let mut members = Vec::new();
+    for (index, column) in columns.iter().enumerate() {
+        if Some(index) == point_column {
+            continue;
+        }
+        let idl_type = match column.kind {
             Kind::Number => "double",
             Kind::Flag => "boolean",
             Kind::Text => "string",
         };
-        let plain = match member_name(&column.name) {
-            // Nothing of the name can be written in IDL.
-            name if name == "c_" => format!("column_{}", at + 1),
-            name => name,
-        };
-        let taken = |name: &str| name == "point" || members.iter().any(|(_, other)| other == name);
-        let unique = (2..).map(|n| format!("{plain}_{n}"));
-        let unique = std::iter::once(plain.clone()).chain(unique).find(|name| !taken(name));
-        members.push((kind, unique.unwrap_or(plain)));
-        origins.push(Origin::Column(at));
+        members
+            .push(NewMember { idl_type, name: unique_member_name(&column.name, index, &members) });
+        origins.push(Origin::Column(index));
     }
-    (structure(module, name, &members), origins)
+    (struct_idl(module, name, &members), origins)
 }
 
-fn structure(module: &str, name: &str, members: &[(&str, String)]) -> String {
+/// Names the member for the column at `index`. A name that is taken gets `_2`, `_3` and so on.
+fn unique_member_name(header: &str, index: usize, earlier: &[NewMember]) -> String {
+    let mut base = member_name(header);
+    if base == NAME_PREFIX {
+        // Nothing of the header can be written in IDL.
+        base = format!("column_{}", index + 1);
+    }
+
+    let mut name = base.clone();
+    let mut suffix = 2;
+    while name == "point" || earlier.iter().any(|member| member.name == name) {
+        name = format!("{base}_{suffix}");
+        suffix += 1;
+    }
+    name
+}
+
+/// Writes a struct with the key `point` and `members`. `module` may be nested, as in `a::b`.
+fn struct_idl(module: &str, name: &str, members: &[NewMember]) -> String {
     let modules = module.replace("::", " { module ");
     let mut text =
         format!("module {modules} {{\n  @final\n  struct {name} {{\n    @key string<63> point;\n");
-    for (kind, member) in members {
-        let escape = if is_keyword(member) { "_" } else { "" };
-        text.push_str(&format!("    {kind} {escape}{member};\n"));
+    for NewMember { idl_type, name } in members {
+        let escape = if is_keyword(name) { "_" } else { "" };
+        text.push_str(&format!("    {idl_type} {escape}{name};\n"));
     }
     text.push_str("  };\n");
     text.push_str(&"};".repeat(module.split("::").count()));
@@ -116,7 +144,7 @@ fn structure(module: &str, name: &str, members: &[(&str, String)]) -> String {
     text
 }
 
-/// Whether a member's name must be escaped with an underscore in IDL.
+/// Asks the IDL parser whether a name is reserved, and so must be escaped with an underscore.
 fn is_keyword(member: &str) -> bool {
     let text = format!("struct Row {{ double {member}; }};");
     TypeRegistry::new().add_str("member.idl", &text).is_err()
@@ -131,7 +159,7 @@ pub enum Origin {
     Column(usize),
 }
 
-/// For each member of struct `desc`, in order, its name, type and source.
+/// Returns the members of the struct `desc` in order, each with the origin of its value.
 ///
 /// # Errors
 /// [`SimError::Columns`] names every member without a column and every column without a member.
@@ -140,24 +168,25 @@ pub fn pair(
     desc: &TypeDescriptor,
     columns: &[String],
 ) -> Result<Vec<(Member, Origin)>, SimError> {
-    let wrong = |what: String| SimError::Columns {
+    let mismatch = |what: String| SimError::Columns {
         path: file.to_owned(),
         type_name: desc.name.clone(),
         what,
     };
     let Definition::Struct { members, base: None, .. } = desc.root() else {
-        return Err(wrong("a row needs a struct without a base".into()));
+        return Err(mismatch("a row needs a struct without a base".into()));
     };
+
     let mut used = vec![false; columns.len()];
     let mut pairs = Vec::new();
-    let mut lonely = Vec::new();
+    let mut unpaired_members = Vec::new();
     for member in members {
         let is_text = matches!(member.ty, TypeRef::String { .. });
         if !is_text && !matches!(member.ty, TypeRef::Primitive(_)) {
             let what = format!("member `{}` is neither a number nor text", member.name);
-            return Err(wrong(what));
+            return Err(mismatch(what));
         }
-        match column(columns, &member.name) {
+        match find_column(columns, &member.name) {
             // A column is for one member: `level` and `level_m` do not share `Level [m]`.
             Some(index) if !used[index] => {
                 used[index] = true;
@@ -166,33 +195,53 @@ pub fn pair(
             None if is_text && member.name == "point" => {
                 pairs.push((member.clone(), Origin::Point));
             }
-            _ => lonely.push(member.name.clone()),
+            _ => unpaired_members.push(member.name.clone()),
         }
     }
-    let left: Vec<_> =
-        columns.iter().zip(&used).filter(|(_, used)| !**used).map(|(c, _)| c.clone()).collect();
-    if lonely.is_empty() && left.is_empty() {
+
+    let unused_columns: Vec<&str> = (0..columns.len())
+        .filter(|&index| !used[index])
+        .map(|index| columns[index].as_str())
+        .collect();
+    if unpaired_members.is_empty() && unused_columns.is_empty() {
         return Ok(pairs);
     }
-    let mut what = Vec::new();
-    if !lonely.is_empty() {
-        what.push(format!("no column for member(s) {}", lonely.join(", ")));
-    }
-    if !left.is_empty() {
-        what.push(format!("no member for column(s) {}", left.join(", ")));
-    }
-    Err(wrong(format!(
-        "{}; names match without case and punctuation; list columns that are not sensor values under `labels`",
-        what.join("; ")
-    )))
+    Err(mismatch(describe_unpaired(&unpaired_members, &unused_columns)))
 }
 
-/// The column for a member: by its whole name, as IDL would write it, or without its unit.
-fn column(columns: &[String], member: &str) -> Option<usize> {
+fn describe_unpaired(members: &[String], columns: &[&str]) -> String {
+    let mut parts = Vec::new();
+    if !members.is_empty() {
+        parts.push(format!("no column for member(s) {}", members.join(", ")));
+    }
+    if !columns.is_empty() {
+        parts.push(format!("no member for column(s) {}", columns.join(", ")));
+    }
+    format!(
+        "{}; names match without case and punctuation; \
+         list columns that are not sensor values under `labels`",
+        parts.join("; ")
+    )
+}
+
+/// Finds the column of a member: by its whole header, else as IDL would write it, else without its
+/// unit.
+fn find_column(headers: &[String], member: &str) -> Option<usize> {
     let member = normal(member);
-    let find =
-        |name: &dyn Fn(&str) -> String| columns.iter().position(|c| normal(&name(c)) == member);
-    find(&|column| column.to_owned()).or_else(|| find(&member_name)).or_else(|| {
-        find(&|column| member_name(column.split(['[', '(']).next().unwrap_or_default()))
+    let spellings: [fn(&str) -> String; 3] = [str::to_owned, member_name, member_name_without_unit];
+    spellings
+        .iter()
+        .find_map(|spell| headers.iter().position(|header| normal(&spell(header)) == member))
+}
+
+fn member_name_without_unit(header: &str) -> String {
+    member_name(header.split(['[', '(']).next().unwrap_or_default())
+}
+
+/// Returns the indices of the columns that `labels` names, and those of all other columns.
+pub(super) fn split_labels(columns: &[Column], labels: &[String]) -> (Vec<usize>, Vec<usize>) {
+    (0..columns.len()).partition(|&index| {
+        let name = normal(&columns[index].name);
+        labels.iter().any(|label| normal(label) == name)
     })
 }

@@ -1,66 +1,55 @@
-//! A CSV file as samples: the type of its rows, and the value of each.
+//! Turns the rows of a CSV file into values of an IDL type, for the node and for its preview.
+//!
+//! A *label* column, such as `anomaly`, annotates the rows and is published apart from them. All
+//! others are *value* columns, and each of those becomes a member of the type.
 
 use tidewire_csv::{Cell, Column, Kind, Row, Rows, Table};
 use tidewire_idl::{Member, Primitive, TypeHandle, TypeRef, TypeRegistry, Value};
 
 use super::Options;
-use super::columns::{Origin, declare, normal, pair};
+use super::columns::{Origin, declare, pair, split_labels};
 use crate::error::SimError;
 
 /// The rows of a file, as values of an IDL type.
-pub(super) struct Feed {
+pub(super) struct CsvFeed {
     pub desc: TypeHandle,
     table: Table,
     point: String,
+    /// The members of the type, each with the column of `table` that fills it.
     members: Vec<(Member, Origin)>,
-    /// Columns that go out as labels.
+    /// The indices of the label columns.
     labels: Vec<usize>,
 }
 
-impl Feed {
-    /// Detects the file's layout, and logs what had to be guessed.
+impl CsvFeed {
+    /// Detects the file's layout, and finds or derives the type of its rows.
     pub fn open(options: &Options, registry: &TypeRegistry) -> Result<Self, SimError> {
         let mut table = Table::open(&options.file, &options.reading())?;
-        let is_label =
-            |name: &str| options.labels.iter().any(|label| normal(label) == normal(name));
-        let (labels, values): (Vec<usize>, Vec<usize>) =
-            (0..table.columns().len()).partition(|at| is_label(&table.columns()[*at].name));
-        for column in labels.iter().map(|at| &table.columns()[*at]) {
-            if column.kind == Kind::Text {
-                tracing::warn!(
-                    "label `{}` holds text: it is published as NaN, since labels are numeric",
-                    column.name
-                );
-            }
-        }
-        let columns: Vec<&Column> = values.iter().map(|at| &table.columns()[*at]).collect();
-        let (desc, mut members) = match registry.get(&options.type_name) {
-            Some(desc) => {
-                let names: Vec<String> = columns.iter().map(|column| column.name.clone()).collect();
-                let members = pair(&options.file, &desc, &names)?;
-                (desc, members)
-            }
-            None if options.type_name.is_empty() => derive_type(options, "csv::Row", &columns)?,
-            // Its IDL is to be written, so it is a new type.
-            None if options.idl_out.is_some() => {
-                derive_type(options, &options.type_name, &columns)?
-            }
-            None => return Err(SimError::UnknownType { type_name: options.type_name.clone() }),
-        };
+        let (labels, values) = split_labels(table.columns(), &options.labels);
+        warn_of_text_labels(&table, &labels);
+
+        let value_columns: Vec<&Column> =
+            values.iter().map(|&index| &table.columns()[index]).collect();
+        let RowType { desc, mut members } = choose_type(options, registry, &value_columns)?;
+
         for (member, origin) in &mut members {
-            if let Origin::Column(column) = origin {
-                *column = values[*column];
-                if matches!(member.ty, TypeRef::String { .. }) {
-                    table.take_as_text(*column);
-                } else if table.columns()[*column].kind == Kind::Text {
-                    let what = format!(
-                        "column `{}` holds text, and member `{}` is a number",
-                        table.columns()[*column].name,
-                        member.name
-                    );
-                    let (path, type_name) = (options.file.clone(), desc.name.clone());
-                    return Err(SimError::Columns { path, type_name, what });
-                }
+            let Origin::Column(index) = origin else { continue };
+            // So far the index counts only the value columns. From here on it counts all.
+            *index = values[*index];
+
+            let column = &table.columns()[*index];
+            if matches!(member.ty, TypeRef::String { .. }) {
+                table.take_as_text(*index);
+            } else if column.kind == Kind::Text {
+                let what = format!(
+                    "column `{}` holds text, and member `{}` is a number",
+                    column.name, member.name
+                );
+                return Err(SimError::Columns {
+                    path: options.file.clone(),
+                    type_name: desc.name.clone(),
+                    what,
+                });
             }
         }
         Ok(Self { desc, table, point: options.point.clone(), members, labels })
@@ -75,7 +64,7 @@ impl Feed {
     }
 
     pub fn label_names(&self) -> impl Iterator<Item = &str> {
-        self.labels.iter().map(|at| self.table.columns()[*at].name.as_str())
+        self.labels.iter().map(|index| self.table.columns()[*index].name.as_str())
     }
 
     pub fn has_labels(&self) -> bool {
@@ -93,10 +82,10 @@ impl Feed {
 
     /// The row as a value of the type.
     pub fn value(&self, row: &Row) -> Value {
-        let fields = self.members.iter().map(|(member, from)| {
-            let value = match from {
+        let fields = self.members.iter().map(|(member, origin)| {
+            let value = match origin {
                 Origin::Point => Value::String(self.point.clone()),
-                Origin::Column(at) => match &row.cells[*at] {
+                Origin::Column(index) => match &row.cells[*index] {
                     Cell::Text(text) => Value::String(text.clone()),
                     cell => cast(&member.ty, number(cell)),
                 },
@@ -109,38 +98,71 @@ impl Feed {
     /// The row's labels by name.
     pub fn labels(&self, row: &Row) -> impl Iterator<Item = (&str, f64)> {
         let labels = self.labels.iter();
-        labels.map(|at| (self.table.columns()[*at].name.as_str(), number(&row.cells[*at])))
+        labels.map(|index| (self.table.columns()[*index].name.as_str(), number(&row.cells[*index])))
+    }
+}
+
+fn warn_of_text_labels(table: &Table, labels: &[usize]) {
+    for &index in labels {
+        let Column { name, kind, .. } = &table.columns()[index];
+        if *kind == Kind::Text {
+            tracing::warn!(
+                "label `{name}` holds text: it is published as NaN, since labels are numeric"
+            );
+        }
+    }
+}
+
+struct RowType {
+    desc: TypeHandle,
+    members: Vec<(Member, Origin)>,
+}
+
+fn choose_type(
+    options: &Options,
+    registry: &TypeRegistry,
+    columns: &[&Column],
+) -> Result<RowType, SimError> {
+    if let Some(desc) = registry.get(&options.type_name) {
+        let headers: Vec<String> = columns.iter().map(|column| column.name.clone()).collect();
+        let members = pair(&options.file, &desc, &headers)?;
+        Ok(RowType { desc, members })
+    } else if options.type_name.is_empty() {
+        derive_type(options, "csv::Row", columns)
+    } else if options.idl_out.is_some() {
+        // The user asks for the type's IDL, so the unknown name is meant as that of a new type.
+        derive_type(options, &options.type_name, columns)
+    } else {
+        Err(SimError::UnknownType { type_name: options.type_name.clone() })
     }
 }
 
 /// Derives a type from the header, and writes its IDL if requested.
-fn derive_type(
-    options: &Options,
-    name: &str,
-    columns: &[&Column],
-) -> Result<(TypeHandle, Vec<(Member, Origin)>), SimError> {
-    let (module, plain) = name.rsplit_once("::").unwrap_or(("csv", name));
-    let (text, origins) = declare(module, plain, columns);
-    let wrong = |what: String| SimError::Columns {
+fn derive_type(options: &Options, name: &str, columns: &[&Column]) -> Result<RowType, SimError> {
+    let (module, struct_name) = name.rsplit_once("::").unwrap_or(("csv", name));
+    let (text, origins) = declare(module, struct_name, columns);
+    let mismatch = |what: String| SimError::Columns {
         path: options.file.clone(),
         type_name: name.into(),
         what,
     };
+
     let mut registry = TypeRegistry::new();
     registry
         .add_str("csv.idl", &text)
-        .map_err(|e| wrong(format!("{e}; rename the columns or give `type`")))?;
+        .map_err(|error| mismatch(format!("{error}; rename the columns or give `type`")))?;
     if let Some(path) = &options.idl_out {
         std::fs::write(path, &text)
             .map_err(|source| SimError::File { path: path.clone(), source })?;
     }
-    let desc = registry.get(&format!("{module}::{plain}"));
-    let desc = desc.ok_or_else(|| wrong("give `type` and its IDL".into()))?;
+
+    let desc = registry.get(&format!("{module}::{struct_name}"));
+    let desc = desc.ok_or_else(|| mismatch("give `type` and its IDL".into()))?;
     let tidewire_idl::Definition::Struct { members, .. } = desc.root() else {
-        return Err(wrong("give `type` and its IDL".into()));
+        return Err(mismatch("give `type` and its IDL".into()));
     };
     let members = members.iter().cloned().zip(origins).collect();
-    Ok((desc, members))
+    Ok(RowType { desc, members })
 }
 
 pub(super) fn number(cell: &Cell) -> f64 {
@@ -151,7 +173,7 @@ pub(super) fn number(cell: &Cell) -> f64 {
     }
 }
 
-/// A number as the primitive a member has; out of range saturates.
+/// Converts a number to the primitive type of a member. A number that is out of range saturates.
 fn cast(ty: &TypeRef, number: f64) -> Value {
     let TypeRef::Primitive(primitive) = ty else { return Value::F64(number) };
     match primitive {

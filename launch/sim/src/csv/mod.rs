@@ -36,8 +36,8 @@ pub use read::{Row, Table};
 pub struct Options {
     /// The file; its layout is detected from its cells.
     pub file: PathBuf,
-    /// IDL type of a row (`module::Name`); empty: made from the header as `csv::Row`. With `idl_out` it may be the
-    /// name of a new type.
+    /// The IDL type of a row, as `module::Name`. If it is empty, `csv::Row` is derived from the
+    /// header. With `idl_out` it may be the name of a new type.
     #[serde(rename = "type")]
     pub type_name: String,
     /// Topic of the rows.
@@ -63,7 +63,7 @@ pub struct Options {
     pub time: Vec<String>,
     /// How times are written: `ms`, `day-first`, `%d/%m/%y %H:%M` and the like.
     pub time_format: String,
-    /// The zone of times that name none; UTC.
+    /// The time zone of times that name none. The default is UTC.
     pub zone: String,
     /// The file's encoding, if it is not Unicode.
     pub encoding: String,

@@ -1,8 +1,11 @@
+//! Describes how a CSV file would be published, so that a user can check the detected layout and
+//! the type of its rows without a bus.
+
 use tidewire_idl::{TypeRef, TypeRegistry, Value};
 
 use super::Options;
 use super::columns::Origin;
-use super::feed::Feed;
+use super::feed::CsvFeed;
 use crate::error::SimError;
 
 /// What a file would publish, before anything is published.
@@ -20,18 +23,18 @@ pub struct Preview {
     pub guesses: Vec<String>,
     /// How many samples there would be.
     pub samples: u64,
-    /// Their first and last time, in ns since 1970.
+    /// The times of the first and the last sample, in ns since the Unix epoch.
     pub span: (i64, i64),
-    /// The time and the value of the first ones.
+    /// The time and the value of the first few samples.
     pub first: Vec<(i64, Value)>,
 }
 
 /// A member of a row's type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown {
-    /// Its name in the type.
+    /// The member's name in the type.
     pub member: String,
-    /// Its type in IDL.
+    /// The member's type in IDL.
     pub kind: &'static str,
     /// The column it comes from, if it comes from the file.
     pub column: Option<String>,
@@ -45,12 +48,12 @@ impl Preview {
     /// # Errors
     /// The errors of [`run`](super::run) for this file.
     pub fn new(options: &Options, registry: &TypeRegistry, rows: usize) -> Result<Self, SimError> {
-        let feed = Feed::open(options, registry)?;
+        let feed = CsvFeed::open(options, registry)?;
         let table = feed.table();
         let members = feed.members().iter().map(|(member, origin)| {
             let column = match origin {
                 Origin::Point => None,
-                Origin::Column(at) => table.columns().get(*at),
+                Origin::Column(index) => table.columns().get(*index),
             };
             Shown {
                 member: member.name.clone(),
@@ -59,11 +62,13 @@ impl Preview {
                 unit: column.and_then(|column| column.unit.clone()),
             }
         });
+
         let mut first = Vec::new();
         for row in feed.rows()?.take(rows) {
             let row = row?;
             first.push((row.time_ns, feed.value(&row)));
         }
+
         Ok(Self {
             type_name: feed.desc.name.clone(),
             members: members.collect(),
@@ -77,6 +82,7 @@ impl Preview {
     }
 }
 
+/// The members of a row are primitives or strings.
 fn idl_name(ty: &TypeRef) -> &'static str {
     let TypeRef::Primitive(primitive) = ty else { return "string" };
     primitive.idl()

@@ -1,19 +1,24 @@
+//! Loads a CSV file of numbers into memory, for callers that want its rows without a bus.
+//!
+//! *Label* columns, such as `anomaly`, annotate the rows, and are kept apart from the sensors'
+//! *value* columns.
+
 use std::path::Path;
 
-use tidewire_csv::{Cell, Options};
+use tidewire_csv::{Cell, Column, Options};
 
-use super::columns::normal;
+use super::columns::split_labels;
 use super::feed::number;
 use crate::error::SimError;
 
 /// One line of the file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
-    /// ns since the Unix epoch; times without a zone count as UTC.
+    /// The time in ns since the Unix epoch. Times without a zone count as UTC.
     pub time_ns: i64,
-    /// As many as the table has columns; an empty field is NaN.
+    /// One number for each value column. An empty cell is NaN.
     pub values: Vec<f64>,
-    /// As many as the table has label columns.
+    /// One number for each label column.
     pub labels: Vec<f64>,
 }
 
@@ -24,7 +29,7 @@ pub struct Table {
     pub columns: Vec<String>,
     /// Headers of the label columns that the file has.
     pub labels: Vec<String>,
-    /// In time order.
+    /// The rows in time order.
     pub rows: Vec<Row>,
 }
 
@@ -39,33 +44,39 @@ impl Table {
     /// Reads CSV text; `path` is for messages only.
     pub fn parse(path: &Path, bytes: &[u8], labels: &[String]) -> Result<Self, SimError> {
         let file = tidewire_csv::Table::parse(path, bytes, &Options::default())?;
-        let is_label = |at: &usize| {
-            let name = normal(&file.columns()[*at].name);
-            labels.iter().any(|label| normal(label) == name)
-        };
-        let (apart, values): (Vec<usize>, Vec<usize>) =
-            (0..file.columns().len()).partition(is_label);
-        let names = |columns: &[usize]| {
-            columns.iter().map(|at| file.columns()[*at].name.clone()).collect::<Vec<_>>()
-        };
-        let mut table = Self { columns: names(&values), labels: names(&apart), rows: Vec::new() };
+        let columns = file.columns();
+        let (label_indices, value_indices) = split_labels(columns, labels);
+
+        let mut rows = Vec::new();
         for row in file.rows()? {
             let row = row?;
-            if let Some(at) = values.iter().find(|at| matches!(row.cells[**at], Cell::Text(_))) {
-                let what = format!("column `{}` holds text, not numbers", file.columns()[*at].name);
-                return Err(SimError::Row { path: path.to_owned(), line: row.line, what });
+            for &index in &value_indices {
+                if matches!(row.cells[index], Cell::Text(_)) {
+                    let what = format!("column `{}` holds text, not numbers", columns[index].name);
+                    return Err(SimError::Row { path: path.to_owned(), line: row.line, what });
+                }
             }
-            let numbers = |columns: &[usize]| {
-                columns.iter().map(|at| number(&row.cells[*at])).collect::<Vec<_>>()
-            };
-            table.rows.push(Row {
+            rows.push(Row {
                 time_ns: row.time_ns,
-                values: numbers(&values),
-                labels: numbers(&apart),
+                values: numbers_at(&row.cells, &value_indices),
+                labels: numbers_at(&row.cells, &label_indices),
             });
         }
-        Ok(table)
+
+        Ok(Self {
+            columns: headers_at(columns, &value_indices),
+            labels: headers_at(columns, &label_indices),
+            rows,
+        })
     }
+}
+
+fn headers_at(columns: &[Column], indices: &[usize]) -> Vec<String> {
+    indices.iter().map(|&index| columns[index].name.clone()).collect()
+}
+
+fn numbers_at(cells: &[Cell], indices: &[usize]) -> Vec<f64> {
+    indices.iter().map(|&index| number(&cells[index])).collect()
 }
 
 #[cfg(test)]

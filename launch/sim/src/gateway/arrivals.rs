@@ -21,31 +21,41 @@ const BRANCHING: f64 = 0.7;
 const DECAY: f64 = 15.0;
 
 /// Highest intensity over the mean: an exchange throttles its feed, and so do we.
-const CAP: f64 = 4.0;
+const MAX_INTENSITY_FACTOR: f64 = 4.0;
 
+/// Draws how many events happen in each step. Every event makes further ones more likely for a
+/// while.
 #[derive(Clone, Debug)]
 pub struct Arrivals {
     rate: f64,
+    /// The events per second that recent events add to the base rate.
     excitement: f64,
 }
 
 impl Arrivals {
     /// Arrivals of `rate` events a second in the long run.
     pub fn new(rate: f64) -> Self {
-        // Start at the mean, not in silence.
+        // The process starts at its mean, not in silence.
         Self { rate, excitement: rate * BRANCHING }
     }
 
     /// How many events fall into the next `dt` seconds; `busy` scales the flow from outside.
     pub fn step(&mut self, dt: f64, busy: f64, rng: &mut StdRng) -> u32 {
         let base = self.rate * busy * (1.0 - BRANCHING);
-        let intensity = (base + self.excitement).min(CAP * self.rate);
-        let mean = intensity * dt;
-        let count =
-            if mean > 0.0 { Poisson::new(mean).map_or(0, |p| p.sample(rng) as u32) } else { 0 };
-        self.excitement =
-            self.excitement * (-DECAY * dt).exp() + f64::from(count) * BRANCHING * DECAY;
+        let intensity = (base + self.excitement).min(MAX_INTENSITY_FACTOR * self.rate);
+        let count = draw_poisson(intensity * dt, rng);
+
+        // What an event adds fades exponentially, and sums up to `BRANCHING` further events.
+        let faded = self.excitement * (-DECAY * dt).exp();
+        self.excitement = faded + f64::from(count) * BRANCHING * DECAY;
         count
+    }
+}
+
+fn draw_poisson(mean: f64, rng: &mut StdRng) -> u32 {
+    match Poisson::new(mean) {
+        Ok(poisson) if mean > 0.0 => poisson.sample(rng) as u32,
+        _ => 0,
     }
 }
 

@@ -36,6 +36,13 @@ use prices::{Market, SYMBOLS};
 
 pub use node::run;
 
+const SHARES_PER_LOT: u32 = 100;
+const MAX_LOTS: f64 = 500.0;
+
+// The number of lots in an order is log-normal, with these parameters.
+const LOG_LOTS_MEAN: f64 = 0.9;
+const LOG_LOTS_SIGMA: f64 = 0.9;
+
 /// What a launch file or `tidewire sim gateway` may set.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -97,10 +104,10 @@ pub struct Gateway {
     rng: StdRng,
     market: Market,
     arrivals: Arrivals,
-    trades: f64,
+    trade_share: f64,
     /// The last quote sent for each symbol: a stale feed repeats it.
-    sent: [Option<(f64, f64, u32, u32)>; SYMBOLS],
-    stale: bool,
+    last_quotes: [Option<Event>; SYMBOLS],
+    is_stale: bool,
 }
 
 impl Gateway {
@@ -110,49 +117,58 @@ impl Gateway {
             rng: StdRng::seed_from_u64(options.seed),
             market: Market::new(),
             arrivals: Arrivals::new(options.rate),
-            trades: options.trades,
-            sent: [None; SYMBOLS],
-            stale: false,
+            trade_share: options.trades,
+            last_quotes: [None; SYMBOLS],
+            is_stale: false,
         }
     }
 
     /// Applies the fault that is active at `t` seconds, or none.
     pub fn fault(&mut self, fault: Option<&Fault>, t: f64) {
-        let crash = fault.filter(|f| f.kind == Kind::FlashCrash).map(|f| f.progress(t));
-        self.market.crash(crash);
-        self.stale = fault.is_some_and(|f| f.kind == Kind::StaleFeed);
+        let crash = fault.filter(|fault| fault.kind == Kind::FlashCrash);
+        self.market.crash(crash.map(|crash| crash.progress(t)));
+        self.is_stale = fault.is_some_and(|fault| fault.kind == Kind::StaleFeed);
     }
 
-    /// Advances `dt` seconds and hands out what happened in them.
-    pub fn step(&mut self, dt: f64, mut out: impl FnMut(Event)) {
+    /// Advances `dt` seconds, and calls `emit` with each event that happens in them.
+    pub fn step(&mut self, dt: f64, mut emit: impl FnMut(Event)) {
         self.market.step(dt, &mut self.rng);
         // Trading is busier when prices move.
         let count = self.arrivals.step(dt, self.market.excitement(), &mut self.rng);
         for _ in 0..count {
             let index = self.market.pick(&mut self.rng);
-            let (symbol, bid, ask) = self.market.book(index);
-            if self.rng.random_bool(self.trades) {
-                let bought = self.rng.random_bool(0.5);
-                let price = if bought { ask } else { bid };
-                // Takers move the price a little their way.
-                self.market.impact(index, if bought { 1.0 } else { -1.0 });
-                let size = lots(&mut self.rng);
-                out(Event::Trade { symbol, price, size, bought });
-            } else {
-                let fresh = (bid, ask, lots(&mut self.rng), lots(&mut self.rng));
-                let (bid, ask, bid_size, ask_size) = match (self.stale, self.sent[index]) {
-                    (true, Some(last)) => last,
-                    _ => fresh,
-                };
-                self.sent[index] = Some((bid, ask, bid_size, ask_size));
-                out(Event::Quote { symbol, bid, ask, bid_size, ask_size });
-            }
+            let is_trade = self.rng.random_bool(self.trade_share);
+            emit(if is_trade { self.trade(index) } else { self.quote(index) });
         }
+    }
+
+    fn trade(&mut self, index: usize) -> Event {
+        let (symbol, bid, ask) = self.market.book(index);
+        let bought = self.rng.random_bool(0.5);
+        let price = if bought { ask } else { bid };
+        // Takers move the price a little their way.
+        self.market.impact(index, if bought { 1.0 } else { -1.0 });
+        Event::Trade { symbol, price, size: draw_shares(&mut self.rng), bought }
+    }
+
+    fn quote(&mut self, index: usize) -> Event {
+        let (symbol, bid, ask) = self.market.book(index);
+        let bid_size = draw_shares(&mut self.rng);
+        let ask_size = draw_shares(&mut self.rng);
+        if self.is_stale
+            && let Some(last) = self.last_quotes[index]
+        {
+            return last;
+        }
+
+        let quote = Event::Quote { symbol, bid, ask, bid_size, ask_size };
+        self.last_quotes[index] = Some(quote);
+        quote
     }
 }
 
-/// A size in shares: log-normal, in lots of a hundred.
-fn lots(rng: &mut StdRng) -> u32 {
-    let hundreds = (0.9 + 0.9 * gauss(rng)).exp().clamp(1.0, 500.0);
-    hundreds as u32 * 100
+/// Draws the size of an order, which is a whole number of lots.
+fn draw_shares(rng: &mut StdRng) -> u32 {
+    let lots = (LOG_LOTS_MEAN + LOG_LOTS_SIGMA * gauss(rng)).exp().clamp(1.0, MAX_LOTS);
+    lots as u32 * SHARES_PER_LOT
 }

@@ -1,3 +1,7 @@
+//! Runs the simulated [`Gateway`] in real time, and publishes its quotes and trades on the bus.
+//!
+//! The topic `truth` announces the injected faults, so that detectors can be scored against it.
+
 use std::sync::atomic::AtomicBool;
 
 use tidewire_bus::Participant;
@@ -20,11 +24,13 @@ pub fn run(
     stop: &AtomicBool,
     stats: &Stats,
 ) -> Result<(), SimError> {
-    check(options)?;
+    check_options(options)?;
     let quotes = wiring.writer::<Quote>(participant, "quotes", Qos::reliable(), stats)?;
     let trades = wiring.writer::<Trade>(participant, "trades", Qos::reliable(), stats)?;
     let mut truth =
         Truth::new(participant, wiring, stats, &options.point, &options.faults, options.seed)?;
+
+    // A reader would miss the samples that are written before it has matched.
     quotes.wait(wiring, participant, stop)?;
     trades.wait(wiring, participant, stop)?;
     truth.wait(participant, stop)?;
@@ -52,13 +58,14 @@ pub fn run(
             }),
         });
     }
+
     quotes.finish();
     trades.finish();
     truth.finish();
     Ok(())
 }
 
-fn check(options: &Options) -> Result<(), SimError> {
+fn check_options(options: &Options) -> Result<(), SimError> {
     if !(options.rate > 0.0 && options.rate <= 1e6) {
         let remedy = "give events per second, above 0 and up to 1000000".to_owned();
         return Err(SimError::Option { option: "rate", value: options.rate.to_string(), remedy });

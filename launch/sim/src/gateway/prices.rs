@@ -1,4 +1,8 @@
-//! Twenty correlated prices.
+//! The prices behind the simulated trading gateway: twenty correlated geometric random walks.
+//!
+//! Each price follows a *common factor*, the market as a whole, in proportion to its *beta*, and
+//! has a random part of its own. The market switches at random between a calm and a turbulent
+//! *regime*. A symbol is identified by its index, and volatilities are per year.
 //!
 //! ```
 //! use rand::{SeedableRng, rngs::StdRng};
@@ -21,41 +25,68 @@ pub const SYMBOLS: usize = 20;
 
 /// Smallest price step.
 const TICK: f64 = 0.01;
+const TICKS_PER_UNIT: f64 = 100.0;
 
 /// Seconds of trading in a year of 252 days of 6.5 hours.
-const YEAR: f64 = 252.0 * 6.5 * 3600.0;
+const YEAR_S: f64 = 252.0 * 6.5 * 3600.0;
 
-/// (ticker, opening price, volatility a year, beta on the common factor).
-const LISTING: [(&str, f64, f64, f64); SYMBOLS] = [
-    ("AUR", 182.4, 0.28, 1.1),
-    ("BOR", 64.2, 0.35, 0.9),
-    ("CER", 412.7, 0.24, 1.2),
-    ("DUN", 27.9, 0.48, 1.4),
-    ("ELM", 98.3, 0.22, 0.7),
-    ("FJO", 143.6, 0.31, 1.0),
-    ("GAL", 55.1, 0.40, 1.1),
-    ("HAV", 231.0, 0.26, 0.8),
-    ("IRI", 18.6, 0.55, 1.5),
-    ("JUN", 76.4, 0.33, 0.9),
-    ("KIT", 305.2, 0.29, 1.3),
-    ("LUM", 121.8, 0.27, 1.0),
-    ("MAR", 49.7, 0.38, 0.8),
-    ("NOR", 88.0, 0.21, 0.6),
-    ("OLM", 164.9, 0.30, 1.1),
-    ("PYR", 35.3, 0.45, 1.3),
-    ("QUA", 258.4, 0.25, 0.9),
-    ("RIV", 71.2, 0.36, 1.0),
-    ("SOL", 110.5, 0.42, 1.6),
-    ("TID", 196.1, 0.23, 0.7),
+struct Listing {
+    ticker: &'static str,
+    opening_price: f64,
+    volatility: f64,
+    beta: f64,
+}
+
+const LISTINGS: [Listing; SYMBOLS] = [
+    Listing { ticker: "AUR", opening_price: 182.4, volatility: 0.28, beta: 1.1 },
+    Listing { ticker: "BOR", opening_price: 64.2, volatility: 0.35, beta: 0.9 },
+    Listing { ticker: "CER", opening_price: 412.7, volatility: 0.24, beta: 1.2 },
+    Listing { ticker: "DUN", opening_price: 27.9, volatility: 0.48, beta: 1.4 },
+    Listing { ticker: "ELM", opening_price: 98.3, volatility: 0.22, beta: 0.7 },
+    Listing { ticker: "FJO", opening_price: 143.6, volatility: 0.31, beta: 1.0 },
+    Listing { ticker: "GAL", opening_price: 55.1, volatility: 0.40, beta: 1.1 },
+    Listing { ticker: "HAV", opening_price: 231.0, volatility: 0.26, beta: 0.8 },
+    Listing { ticker: "IRI", opening_price: 18.6, volatility: 0.55, beta: 1.5 },
+    Listing { ticker: "JUN", opening_price: 76.4, volatility: 0.33, beta: 0.9 },
+    Listing { ticker: "KIT", opening_price: 305.2, volatility: 0.29, beta: 1.3 },
+    Listing { ticker: "LUM", opening_price: 121.8, volatility: 0.27, beta: 1.0 },
+    Listing { ticker: "MAR", opening_price: 49.7, volatility: 0.38, beta: 0.8 },
+    Listing { ticker: "NOR", opening_price: 88.0, volatility: 0.21, beta: 0.6 },
+    Listing { ticker: "OLM", opening_price: 164.9, volatility: 0.30, beta: 1.1 },
+    Listing { ticker: "PYR", opening_price: 35.3, volatility: 0.45, beta: 1.3 },
+    Listing { ticker: "QUA", opening_price: 258.4, volatility: 0.25, beta: 0.9 },
+    Listing { ticker: "RIV", opening_price: 71.2, volatility: 0.36, beta: 1.0 },
+    Listing { ticker: "SOL", opening_price: 110.5, volatility: 0.42, beta: 1.6 },
+    Listing { ticker: "TID", opening_price: 196.1, volatility: 0.23, beta: 0.7 },
 ];
 
-/// How far the common factor falls in a flash crash (log scale).
-const FALL: f64 = 0.07;
+const COMMON_VOLATILITY: f64 = 0.16;
+const MIN_OWN_VARIANCE: f64 = 0.01;
 
-/// Volatility of the turbulent regime over the calm one, and how long each lasts on average (s).
-const TURBULENT: f64 = 2.5;
+// A flash crash lowers the logarithm of the common factor by its depth. It spends the first share
+// of its time falling, and the rest recovering.
+const CRASH_DEPTH: f64 = 0.07;
+const CRASH_FALL_SHARE: f64 = 0.33;
+const CRASH_RECOVERY_SHARE: f64 = 0.67;
+
+// Each regime lasts this long on average.
 const CALM_S: f64 = 40.0;
 const TURBULENT_S: f64 = 8.0;
+
+// These factors are relative to the calm regime. In a crash, market makers step away.
+const TURBULENT_VOLATILITY: f64 = 2.5;
+const TURBULENT_SPREAD: f64 = 1.6;
+const CRASH_SPREAD: f64 = 10.0;
+
+// These factors on the order flow average to 1 over the two regimes.
+const CALM_ACTIVITY: f64 = 0.94;
+const TURBULENT_ACTIVITY: f64 = 1.3;
+
+/// Market makers ask for a spread of this many seconds' worth of volatility.
+const SPREAD_HORIZON_S: f64 = 4.0;
+
+/// A trade moves the price by this many ticks.
+const IMPACT_TICKS: f64 = 0.05;
 
 /// All prices and what drives them.
 #[derive(Clone, Debug)]
@@ -63,9 +94,10 @@ pub struct Market {
     log_price: [f64; SYMBOLS],
     /// Cumulated popularity, for drawing symbols: a few make most of the traffic.
     popularity: [f64; SYMBOLS],
-    turbulent: bool,
-    crash: f64,
-    panic: f64,
+    is_turbulent: bool,
+    /// How far a flash crash has lowered the logarithm of the common factor at present.
+    crash_fall: f64,
+    is_crashing: bool,
 }
 
 impl Default for Market {
@@ -77,33 +109,39 @@ impl Default for Market {
 impl Market {
     /// All symbols at their opening prices, in the calm regime.
     pub fn new() -> Self {
+        // Popularity falls with the rank by Zipf's law, which the offset flattens at the top.
         let mut popularity = [0.0; SYMBOLS];
         let mut sum = 0.0;
         for (rank, slot) in popularity.iter_mut().enumerate() {
             sum += 1.0 / (rank as f64 + 3.0);
             *slot = sum;
         }
-        let popularity = popularity.map(|p| p / sum);
+        let popularity = popularity.map(|cumulated| cumulated / sum);
         Self {
-            log_price: LISTING.map(|l| l.1.ln()),
+            log_price: LISTINGS.map(|listing| listing.opening_price.ln()),
             popularity,
-            turbulent: false,
-            crash: 0.0,
-            panic: 0.0,
+            is_turbulent: false,
+            crash_fall: 0.0,
+            is_crashing: false,
         }
     }
 
     /// Moves all prices by `dt` seconds.
     pub fn step(&mut self, dt: f64, rng: &mut StdRng) {
-        let stay = if self.turbulent { TURBULENT_S } else { CALM_S };
-        if rng.random_bool((dt / stay).min(1.0)) {
-            self.turbulent = !self.turbulent;
+        let mean_regime_s = if self.is_turbulent { TURBULENT_S } else { CALM_S };
+        if rng.random_bool((dt / mean_regime_s).min(1.0)) {
+            self.is_turbulent = !self.is_turbulent;
         }
-        let scale = if self.turbulent { TURBULENT } else { 1.0 } * (dt / YEAR).sqrt();
-        let common = 0.16 * gauss(rng);
-        for (price, (_, _, volatility, beta)) in self.log_price.iter_mut().zip(LISTING) {
-            let own = (volatility * volatility - (0.16 * beta).powi(2)).max(0.01).sqrt();
-            *price += scale * (beta * common + own * gauss(rng));
+
+        let regime_factor = if self.is_turbulent { TURBULENT_VOLATILITY } else { 1.0 };
+        let scale = regime_factor * (dt / YEAR_S).sqrt();
+        let common_move = COMMON_VOLATILITY * gauss(rng);
+        for (log_price, Listing { volatility, beta, .. }) in self.log_price.iter_mut().zip(LISTINGS)
+        {
+            // A symbol's own part is the variance that the common factor does not explain.
+            let own_variance = volatility * volatility - (COMMON_VOLATILITY * beta).powi(2);
+            let own_move = own_variance.max(MIN_OWN_VARIANCE).sqrt() * gauss(rng);
+            *log_price += scale * (beta * common_move + own_move);
         }
     }
 
@@ -111,39 +149,46 @@ impl Market {
     ///
     /// Prices fall within the first third and recover by the end.
     pub fn crash(&mut self, progress: Option<f64>) {
-        let depth = progress.map_or(0.0, |p| if p < 0.33 { p / 0.33 } else { (1.0 - p) / 0.67 });
-        self.crash = FALL * depth;
-        self.panic = if progress.is_some() { 1.0 } else { 0.0 };
+        let share_of_depth = match progress {
+            None => 0.0,
+            Some(progress) if progress < CRASH_FALL_SHARE => progress / CRASH_FALL_SHARE,
+            Some(progress) => (1.0 - progress) / CRASH_RECOVERY_SHARE,
+        };
+        self.crash_fall = CRASH_DEPTH * share_of_depth;
+        self.is_crashing = progress.is_some();
     }
 
-    /// How much busier than usual the market is: 1 when calm.
+    /// Returns how busy the market is, relative to its long-term mean.
     pub fn excitement(&self) -> f64 {
-        if self.turbulent || self.panic > 0.0 { 1.3 } else { 0.94 }
+        if self.is_turbulent || self.is_crashing { TURBULENT_ACTIVITY } else { CALM_ACTIVITY }
     }
 
     /// Draws the symbol of the next event.
     pub fn pick(&self, rng: &mut StdRng) -> usize {
         let draw: f64 = rng.random();
-        self.popularity.iter().position(|p| draw < *p).unwrap_or(SYMBOLS - 1)
+        self.popularity.iter().position(|cumulated| draw < *cumulated).unwrap_or(SYMBOLS - 1)
     }
 
     /// Ticker, best bid and best offer of a symbol.
     pub fn book(&self, index: usize) -> (&'static str, f64, f64) {
-        let (symbol, _, volatility, beta) = LISTING[index];
-        let middle = (self.log_price[index] - beta * self.crash).exp();
-        let regime = if self.turbulent { 1.6 } else { 1.0 };
-        // Makers ask for some seconds' worth of volatility; in a panic they step away.
-        let spread = middle * volatility * (4.0 / YEAR).sqrt() * regime * (1.0 + 9.0 * self.panic);
-        let ticks = (spread / TICK).round().max(1.0);
-        let bid = ((middle - ticks * TICK / 2.0) / TICK).round().max(1.0);
-        // Whole ticks first, money last: prices print as they should.
-        (symbol, bid / 100.0, (bid + ticks) / 100.0)
+        let Listing { ticker, volatility, beta, .. } = LISTINGS[index];
+        let mid_price = (self.log_price[index] - beta * self.crash_fall).exp();
+
+        let calm_spread = mid_price * volatility * (SPREAD_HORIZON_S / YEAR_S).sqrt();
+        let regime_factor = if self.is_turbulent { TURBULENT_SPREAD } else { 1.0 };
+        let crash_factor = if self.is_crashing { CRASH_SPREAD } else { 1.0 };
+        let spread = calm_spread * regime_factor * crash_factor;
+
+        // Prices are whole ticks until the last division, so that they print with two decimals.
+        let spread_ticks = (spread / TICK).round().max(1.0);
+        let bid_ticks = ((mid_price - spread_ticks * TICK / 2.0) / TICK).round().max(1.0);
+        (ticker, bid_ticks / TICKS_PER_UNIT, (bid_ticks + spread_ticks) / TICKS_PER_UNIT)
     }
 
     /// A taker on the `side` (+1 buys, -1 sells) moves the price by a fraction of a tick.
     pub fn impact(&mut self, index: usize, side: f64) {
         let price = self.log_price[index].exp();
-        self.log_price[index] += side * 0.05 * TICK / price;
+        self.log_price[index] += side * IMPACT_TICKS * TICK / price;
     }
 }
 
@@ -164,8 +209,8 @@ mod tests {
             moves.push(market.log_price[0] - before);
         }
         let sigma = (moves.iter().map(|m| m * m).sum::<f64>() / moves.len() as f64).sqrt();
-        let calm = 0.28 / YEAR.sqrt();
-        assert!(sigma > 0.9 * calm && sigma < TURBULENT * calm, "{sigma} beside {calm}");
+        let calm = 0.28 / YEAR_S.sqrt();
+        assert!(sigma > 0.9 * calm && sigma < TURBULENT_VOLATILITY * calm, "{sigma} beside {calm}");
     }
 
     #[test]

@@ -19,6 +19,14 @@ const PASSES_PER_TURN: f64 = 9.0 / 2.0 * (1.0 - 7.94 / 39.04);
 /// Peak acceleration of a knock at full severity, m/s².
 const KNOCK: f64 = 14.0;
 
+// These are the relative standard deviations of a knock's interval and strength. Balls slip, so
+// knocks are nearly, but not quite, periodic.
+const INTERVAL_JITTER: f64 = 0.01;
+const STRENGTH_JITTER: f64 = 0.15;
+
+const HOUSING_HZ: f64 = 382.0;
+const HOUSING_DAMPING: f64 = 0.11;
+
 /// Ball-pass frequency of the outer race in Hz, for a shaft at `shaft_hz`.
 pub fn bpfo(shaft_hz: f64) -> f64 {
     PASSES_PER_TURN * shaft_hz
@@ -28,25 +36,25 @@ pub fn bpfo(shaft_hz: f64) -> f64 {
 #[derive(Clone, Debug)]
 pub struct Bearing {
     rate: f64,
+    /// The way until the next ball reaches the spot, as a share of the distance between two balls.
     until_knock: f64,
-    mode: Resonator,
+    housing: Resonator,
 }
 
 impl Bearing {
     /// A bearing stepped `rate` times a second.
     pub fn new(rate: f64) -> Self {
-        Self { rate, until_knock: 1.0, mode: Resonator::new(382.0, 0.11, rate) }
+        Self { rate, until_knock: 1.0, housing: Resonator::new(HOUSING_HZ, HOUSING_DAMPING, rate) }
     }
 
-    /// Advances one step; `severity` is 0 (whole) to 1. Returns acceleration in m/s².
+    /// Advances one step; `severity` is 0 (undamaged) to 1. Returns acceleration in m/s².
     pub fn step(&mut self, shaft_hz: f64, severity: f64, rng: &mut StdRng) -> f64 {
         self.until_knock -= bpfo(shaft_hz) / self.rate;
         let mut force = 0.0;
         if self.until_knock <= 0.0 {
-            // Balls slip by about one per cent, so knocks are nearly, not quite, periodic.
-            self.until_knock += 1.0 + 0.01 * gauss(rng);
-            force = severity * KNOCK * (1.0 + 0.15 * gauss(rng));
+            self.until_knock += 1.0 + INTERVAL_JITTER * gauss(rng);
+            force = severity * KNOCK * (1.0 + STRENGTH_JITTER * gauss(rng));
         }
-        self.mode.step(force)
+        self.housing.step(force)
     }
 }

@@ -21,11 +21,23 @@ pub const THERMOMETER_LSB: f64 = 0.0625;
 /// Step of the current sensor's converter in A.
 const AMMETER_LSB: f64 = 0.005;
 
+const AMMETER_NOISE_A: f64 = 0.05;
+const THERMOMETER_NOISE_K: f64 = 0.06;
+
+const MAGNETISING_CURRENT_A: f64 = 4.1;
+const FULL_LOAD_CURRENT_A: f64 = 10.8;
+const RIPPLE_A: f64 = 0.12;
+
+const IRON_LOSSES_W: f64 = 320.0;
+const FULL_LOAD_COPPER_LOSSES_W: f64 = 550.0;
+const MEAN_AMBIENT_CELSIUS: f64 = 24.0;
+
 /// The motor's supply: effective current under load, with ripple.
 #[derive(Clone, Debug)]
 pub struct Motor {
     rate: f64,
-    mains: Wander,
+    mains_hz: Wander,
+    /// The phase of the ripple, in cycles from 0 to 1.
     phase: f64,
 }
 
@@ -33,18 +45,20 @@ impl Motor {
     /// A motor sampled `rate` times a second.
     pub fn new(rate: f64) -> Self {
         // Grid frequency wanders by some 20 mHz within minutes.
-        Self { rate, mains: Wander::new(50.0, 0.02, 30.0, rate), phase: 0.0 }
+        Self { rate, mains_hz: Wander::new(50.0, 0.02, 30.0, rate), phase: 0.0 }
     }
 
     /// Current in A at `load` (0 to 1).
     pub fn step(&mut self, load: f64, rng: &mut StdRng) -> f64 {
         // Rectified ripple sits at twice the mains: sampled at 100 Hz it folds down to a slow beat,
         // and so does the real sensor's.
-        self.phase = (self.phase + 2.0 * self.mains.step(rng) / self.rate).fract();
-        let ripple = 0.12 * (TAU * self.phase).sin();
-        // Magnetising current in quadrature with the load's.
-        let effective = (4.1f64.powi(2) + (10.8 * load).powi(2)).sqrt();
-        quantise(effective + ripple + 0.05 * gauss(rng), AMMETER_LSB)
+        self.phase = (self.phase + 2.0 * self.mains_hz.step(rng) / self.rate).fract();
+        let ripple = RIPPLE_A * (TAU * self.phase).sin();
+
+        // The magnetising current is in quadrature with that of the load.
+        let effective =
+            (MAGNETISING_CURRENT_A.powi(2) + (FULL_LOAD_CURRENT_A * load).powi(2)).sqrt();
+        quantise(effective + ripple + AMMETER_NOISE_A * gauss(rng), AMMETER_LSB)
     }
 }
 
@@ -64,21 +78,21 @@ impl Thermal {
 
     /// A casing in balance at `load`, sampled `rate` times a second.
     pub fn new(load: f64, rate: f64) -> Self {
-        let ambient = 24.0;
-        let celsius = ambient + Self::losses(load) * Self::RESISTANCE;
-        Self { rate, celsius, ambient: Wander::new(ambient, 0.8, 300.0, rate) }
+        let celsius = MEAN_AMBIENT_CELSIUS + Self::losses(load) * Self::RESISTANCE;
+        // The air's temperature wanders by some 0.8 K within five minutes.
+        Self { rate, celsius, ambient: Wander::new(MEAN_AMBIENT_CELSIUS, 0.8, 300.0, rate) }
     }
 
     /// Heat in W: iron losses, and copper losses with the square of load.
     fn losses(load: f64) -> f64 {
-        320.0 + 550.0 * load * load
+        IRON_LOSSES_W + FULL_LOAD_COPPER_LOSSES_W * load * load
     }
 
     /// What the sensor's amplifier sees at `load`, in °C, before its converter.
     pub fn step(&mut self, load: f64, rng: &mut StdRng) -> f64 {
         let ambient = self.ambient.step(rng);
-        let out = (self.celsius - ambient) / Self::RESISTANCE;
-        self.celsius += (Self::losses(load) - out) / Self::CAPACITY / self.rate;
-        self.celsius + 0.06 * gauss(rng)
+        let cooling_w = (self.celsius - ambient) / Self::RESISTANCE;
+        self.celsius += (Self::losses(load) - cooling_w) / Self::CAPACITY / self.rate;
+        self.celsius + THERMOMETER_NOISE_K * gauss(rng)
     }
 }

@@ -33,12 +33,22 @@ pub use node::run;
 
 /// Vibration samples a second; current comes at a tenth, temperature at a hundredth of it.
 pub const RATE: f64 = 1000.0;
+const TICKS_PER_CURRENT: u64 = 10;
+const TICKS_PER_TEMPERATURE: u64 = 100;
 
 /// Standard gravity in m/s² (CGPM 1901).
 const GRAVITY: f64 = 9.80665;
 
 /// ±16 g over 16 bits: the step of a common MEMS accelerometer, in m/s².
 const ACCELEROMETER_LSB: f64 = 32.0 * GRAVITY / 65536.0;
+
+/// The standard deviation of the accelerometer's noise, in m/s².
+const ACCELEROMETER_NOISE: f64 = 0.04;
+
+/// Bearing damage is there at once with this severity, and grows to 1 by the end of the fault.
+const INITIAL_SEVERITY: f64 = 0.25;
+
+const DRIFT_KELVIN_PER_S: f64 = 0.8;
 
 /// What a launch file or `tidewire sim pump` may set.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -90,8 +100,8 @@ pub struct Pump {
     bearing: Bearing,
     motor: Motor,
     thermal: Thermal,
-    severity: f64,
-    drift: f64,
+    bearing_severity: f64,
+    drift_kelvin: f64,
     stuck_current: bool,
     stuck_temperature: bool,
     last_current: f64,
@@ -105,15 +115,16 @@ impl Pump {
             rng: StdRng::seed_from_u64(options.seed),
             shaft: Shaft::new(options.shaft_hz, options.load, RATE),
             bearing: Bearing::new(RATE),
-            motor: Motor::new(RATE / 10.0),
-            thermal: Thermal::new(options.load, RATE / 100.0),
-            severity: 0.0,
-            drift: 0.0,
+            motor: Motor::new(RATE / TICKS_PER_CURRENT as f64),
+            thermal: Thermal::new(options.load, RATE / TICKS_PER_TEMPERATURE as f64),
+            bearing_severity: 0.0,
+            drift_kelvin: 0.0,
             stuck_current: false,
             stuck_temperature: false,
             last_current: 0.0,
             last_temperature: 0.0,
         };
+        // A sensor that sticks before its first sample needs a value to repeat.
         pump.last_current = pump.current();
         pump.last_temperature = pump.temperature();
         pump
@@ -121,26 +132,39 @@ impl Pump {
 
     /// Applies the fault that is active at `t` seconds, or none.
     pub fn fault(&mut self, fault: Option<&Fault>, t: f64) {
-        let kind = fault.map(|f| f.kind);
-        let progress = fault.map_or(0.0, |f| f.progress(t));
-        // Damage is there at once and grows to four times its first size.
-        self.severity = if kind == Some(Kind::Bearing) { 0.25 + 0.75 * progress } else { 0.0 };
-        let lasted = fault.map_or(0.0, |f| t - f.start_s);
-        self.drift = if kind == Some(Kind::Drift) { 0.8 * lasted } else { 0.0 };
-        self.stuck_current = kind == Some(Kind::StuckCurrent);
-        self.stuck_temperature = kind == Some(Kind::StuckTemperature);
+        self.bearing_severity = 0.0;
+        self.drift_kelvin = 0.0;
+        self.stuck_current = false;
+        self.stuck_temperature = false;
+
+        let Some(fault) = fault else { return };
+        match fault.kind {
+            Kind::Bearing => {
+                self.bearing_severity =
+                    INITIAL_SEVERITY + (1.0 - INITIAL_SEVERITY) * fault.progress(t);
+            }
+            Kind::Drift => self.drift_kelvin = DRIFT_KELVIN_PER_S * (t - fault.start_s),
+            Kind::StuckCurrent => self.stuck_current = true,
+            Kind::StuckTemperature => self.stuck_temperature = true,
+            Kind::Collision | Kind::FlashCrash | Kind::StaleFeed => {}
+        }
     }
 
     /// Advances one millisecond and returns the accelerometer's sample.
     pub fn vibration(&mut self) -> Acceleration {
-        let forced = self.shaft.step(&mut self.rng);
-        let knock = self.bearing.step(self.shaft.frequency(), self.severity, &mut self.rng);
+        let [x, y, z] = self.shaft.step(&mut self.rng);
+        let knock = self.bearing.step(self.shaft.frequency(), self.bearing_severity, &mut self.rng);
         // The load zone is below the shaft: the outer race rings mostly vertically.
-        let [x, y, z] =
-            [forced[0] + 0.5 * knock, forced[1] + 0.2 * knock, forced[2] + knock + GRAVITY];
-        let mut sense =
-            |value: f64| quantise(value + 0.04 * gauss(&mut self.rng), ACCELEROMETER_LSB) as f32;
-        Acceleration { x: sense(x), y: sense(y), z: sense(z) }
+        Acceleration {
+            x: self.read_accelerometer(x + 0.5 * knock),
+            y: self.read_accelerometer(y + 0.2 * knock),
+            z: self.read_accelerometer(z + knock + GRAVITY),
+        }
+    }
+
+    fn read_accelerometer(&mut self, acceleration: f64) -> f32 {
+        let noise = ACCELEROMETER_NOISE * gauss(&mut self.rng);
+        quantise(acceleration + noise, ACCELEROMETER_LSB) as f32
     }
 
     /// Motor current in A; call at a tenth of the vibration rate.
@@ -154,7 +178,7 @@ impl Pump {
 
     /// Casing temperature in °C; call at a hundredth of the vibration rate.
     pub fn temperature(&mut self) -> f64 {
-        let celsius = self.thermal.step(self.shaft.load(), &mut self.rng) + self.drift;
+        let celsius = self.thermal.step(self.shaft.load(), &mut self.rng) + self.drift_kelvin;
         if !self.stuck_temperature {
             self.last_temperature = quantise(celsius, electric::THERMOMETER_LSB);
         }

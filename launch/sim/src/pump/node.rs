@@ -1,10 +1,14 @@
+//! Runs the simulated [`Pump`] in real time, and publishes its sensors on the bus.
+//!
+//! The topic `truth` announces the injected faults, so that detectors can be scored against it.
+
 use std::sync::atomic::AtomicBool;
 
 use tidewire_bus::Participant;
 use tidewire_qos::Qos;
 use tidewire_types::sensor::{Current, Temperature, Vibration};
 
-use super::{Options, Pump, RATE};
+use super::{Acceleration, Options, Pump, RATE, TICKS_PER_CURRENT, TICKS_PER_TEMPERATURE};
 use crate::error::SimError;
 use crate::pace::Pacer;
 use crate::source::{Stats, Truth, Wiring};
@@ -24,6 +28,8 @@ pub fn run(
         wiring.writer::<Temperature>(participant, "temperature", Qos::reliable(), stats)?;
     let mut truth =
         Truth::new(participant, wiring, stats, &options.point, &options.faults, options.seed)?;
+
+    // A reader would miss the samples that are written before it has matched.
     vibration.wait(wiring, participant, stop)?;
     current.wait(wiring, participant, stop)?;
     temperature.wait(wiring, participant, stop)?;
@@ -34,16 +40,18 @@ pub fn run(
     for tick in Pacer::new(RATE).ticks(stop) {
         let t = tick as f64 / RATE;
         pump.fault(truth.advance(t), t);
-        let a = pump.vibration();
-        vibration.write(&Vibration { point: options.point.clone(), x: a.x, y: a.y, z: a.z });
-        if tick.is_multiple_of(10) {
+
+        let Acceleration { x, y, z } = pump.vibration();
+        vibration.write(&Vibration { point: options.point.clone(), x, y, z });
+        if tick.is_multiple_of(TICKS_PER_CURRENT) {
             current.write(&Current { point: options.point.clone(), amperes: pump.current() });
         }
-        if tick.is_multiple_of(100) {
-            temperature
-                .write(&Temperature { point: options.point.clone(), celsius: pump.temperature() });
+        if tick.is_multiple_of(TICKS_PER_TEMPERATURE) {
+            let celsius = pump.temperature();
+            temperature.write(&Temperature { point: options.point.clone(), celsius });
         }
     }
+
     vibration.finish();
     current.finish();
     temperature.finish();

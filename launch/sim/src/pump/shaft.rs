@@ -1,4 +1,7 @@
-//! The rotor: speed under load, unbalance and its harmonics, and the casing it shakes.
+//! The rotor of the simulated pump: its speed under load, and the vibration of a healthy machine.
+//!
+//! The vibration is the sum of tones at multiples of the shaft's frequency, and of flow noise that
+//! makes the casing ring. The axis y is along the shaft, x is across it, and z is vertical.
 //!
 //! ```
 //! use rand::{SeedableRng, rngs::StdRng};
@@ -25,6 +28,11 @@ const VANES: f64 = 6.0;
 /// Acceleration from unbalance at nominal speed, m/s²: about 4 mm/s, ISO 10816 zone B.
 const UNBALANCE: f64 = 0.9;
 
+// The load wanders around its mean, as a share of the rated load.
+const LOAD_SIGMA: f64 = 0.06;
+const LOAD_MEMORY_S: f64 = 4.0;
+const MAX_LOAD: f64 = 1.2;
+
 /// A turning shaft in a casing.
 #[derive(Clone, Debug)]
 pub struct Shaft {
@@ -34,46 +42,65 @@ pub struct Shaft {
     mean_load: f64,
     load: Wander,
     frequency: f64,
+    /// The angle of the shaft, in turns from 0 to 1.
     phase: f64,
-    modes: [Resonator; 3],
+    casing_modes: [Resonator; 3],
 }
 
 impl Shaft {
     /// A shaft at `nominal` Hz under `load` (0 to 1), stepped `rate` times a second.
     pub fn new(nominal: f64, load: f64, rate: f64) -> Self {
-        let mode = |hz: f64, zeta: f64| Resonator::new(hz, zeta, rate);
         Self {
             nominal,
             rate,
             mean_load: load,
-            load: Wander::new(load, 0.06, 4.0, rate),
+            load: Wander::new(load, LOAD_SIGMA, LOAD_MEMORY_S, rate),
             frequency: nominal,
             phase: 0.0,
-            // A stiff casing: one mode per direction, a few per cent of critical damping.
-            modes: [mode(178.0, 0.03), mode(231.0, 0.05), mode(203.0, 0.03)],
+            // The casing is stiff. It has one mode per axis, with a few per cent of damping.
+            casing_modes: [
+                Resonator::new(178.0, 0.03, rate),
+                Resonator::new(231.0, 0.05, rate),
+                Resonator::new(203.0, 0.03, rate),
+            ],
         }
     }
 
     /// Advances one step; returns acceleration along x, y, z in m/s², without gravity.
     pub fn step(&mut self, rng: &mut StdRng) -> [f64; 3] {
-        let load = self.load.step(rng).clamp(0.0, 1.2);
+        let load = self.load.step(rng).clamp(0.0, MAX_LOAD);
         self.frequency = self.nominal * (1.0 - SLIP * (load - self.mean_load));
         self.phase = (self.phase + self.frequency / self.rate).fract();
-        let turn = TAU * self.phase;
+
+        let tones = self.tones(load);
+        let noise = self.flow_noise(load, rng);
+        std::array::from_fn(|axis| tones[axis] + noise[axis])
+    }
+
+    /// Returns the periodic part of the vibration. Amplitudes are in m/s², and phases in rad.
+    fn tones(&self, load: f64) -> [f64; 3] {
+        let angle = TAU * self.phase;
         // Centrifugal force goes with the square of speed.
         let unbalance = UNBALANCE * (self.frequency / self.nominal).powi(2);
-        let misaligned = 0.25 * (2.0 * turn + 0.6).cos();
-        let vanes = 0.18 * load * (VANES * turn + 0.3).sin();
-        let mut x = unbalance * turn.cos() + misaligned + vanes + 0.08 * (3.0 * turn).cos();
-        let mut y = 0.15 * unbalance * turn.sin() + 0.5 * misaligned;
-        let mut z =
-            0.8 * unbalance * turn.sin() + 0.7 * misaligned + vanes + 0.06 * (3.0 * turn).sin();
-        // Turbulent flow is broadband and grows with load.
-        let flow = 0.05 + 0.07 * load;
-        x += self.modes[0].step(flow * gauss(rng));
-        y += self.modes[1].step(0.6 * flow * gauss(rng));
-        z += self.modes[2].step(flow * gauss(rng));
+        // Misalignment shows twice per turn.
+        let misalignment = 0.25 * (2.0 * angle + 0.6).cos();
+        let vanes = 0.18 * load * (VANES * angle + 0.3).sin();
+        let third_harmonic_x = 0.08 * (3.0 * angle).cos();
+        let third_harmonic_z = 0.06 * (3.0 * angle).sin();
+
+        // The factors say how much of each source reaches an axis.
+        let x = unbalance * angle.cos() + misalignment + vanes + third_harmonic_x;
+        let y = 0.15 * unbalance * angle.sin() + 0.5 * misalignment;
+        let z = 0.8 * unbalance * angle.sin() + 0.7 * misalignment + vanes + third_harmonic_z;
         [x, y, z]
+    }
+
+    /// Steps the casing under turbulent flow, which is broadband and grows with load.
+    fn flow_noise(&mut self, load: f64, rng: &mut StdRng) -> [f64; 3] {
+        let radial = 0.05 + 0.07 * load;
+        let axial = 0.6 * radial;
+        let [x, y, z] = &mut self.casing_modes;
+        [x.step(radial * gauss(rng)), y.step(axial * gauss(rng)), z.step(radial * gauss(rng))]
     }
 
     /// Turns a second, in Hz.
@@ -83,6 +110,6 @@ impl Shaft {
 
     /// Share of the rated load.
     pub fn load(&self) -> f64 {
-        self.load.value().clamp(0.0, 1.2)
+        self.load.value().clamp(0.0, MAX_LOAD)
     }
 }
