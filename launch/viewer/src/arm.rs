@@ -1,4 +1,7 @@
-//! The arm of `tidewire sim arm` in 3D, from its joint states.
+//! Draws the arm of `tidewire sim arm` in 3D, as a line through its joints.
+//!
+//! Each *point* (collection point) that publishes joint states on the topic is one arm. The curves
+//! of the same samples are drawn elsewhere.
 
 use std::collections::HashMap;
 
@@ -14,41 +17,46 @@ use crate::scene::{Scene, TIMELINE, topic_path};
 /// The maximum number of poses a second.
 const MAX_HZ: f64 = 20.0;
 
+const LINK_RADIUS_M: f32 = 0.03;
+
 /// The arms of one topic.
 pub struct Arms {
     site: String,
     period_ns: u64,
-    /// When each point was last drawn.
-    drawn: HashMap<String, i64>,
+    /// The source time of the last pose that was drawn for each point.
+    last_drawn_ns: HashMap<String, i64>,
 }
 
 impl Arms {
     pub fn new(site: &str, max_hz: f64) -> Self {
         let hz = if max_hz > 0.0 { max_hz.min(MAX_HZ) } else { MAX_HZ };
-        Self { site: site.to_owned(), period_ns: (1e9 / hz) as u64, drawn: HashMap::new() }
+        Self { site: site.to_owned(), period_ns: (1e9 / hz) as u64, last_drawn_ns: HashMap::new() }
     }
 
+    /// Draws the pose in a sample, unless it follows the last one too closely.
     pub fn show(&mut self, sample: &Sample, out: &RecordingStream) -> Result<(), ViewError> {
-        let (Ok(joints), time) = (JointState::decode(&sample.payload), sample.info.source_time)
-        else {
-            return Ok(());
-        };
+        let Ok(joints) = JointState::decode(&sample.payload) else { return Ok(()) };
+        let time = sample.info.source_time;
         let point = point_of_key(&sample.info.point, &joints.point).into_owned();
-        if self.drawn.get(&point).is_some_and(|last| last.abs_diff(time) < self.period_ns) {
+        if self.last_drawn_ns.get(&point).is_some_and(|last| last.abs_diff(time) < self.period_ns) {
             return Ok(());
         }
-        let points = outline(&joints.position).into_iter().map(|point| point.map(|it| it as f32));
+
+        let vertices: Vec<[f32; 3]> = outline(&joints.position)
+            .into_iter()
+            .map(|vertex| vertex.map(|meters| meters as f32))
+            .collect();
         out.set_timestamp_nanos_since_epoch(TIMELINE, time);
-        out.log(
-            self.path(&point),
-            &LineStrips3D::new([points.collect::<Vec<_>>()]).with_radii([0.03]),
-        )?;
-        self.drawn.insert(point, time);
+        out.log(self.path(&point), &LineStrips3D::new([vertices]).with_radii([LINK_RADIUS_M]))?;
+        self.last_drawn_ns.insert(point, time);
         Ok(())
     }
 
+    /// Gives each arm a view in the scene.
     pub fn lay_out(&self, scene: &mut Scene) {
-        self.drawn.keys().for_each(|point| scene.add_arm(&self.site, self.path(point)));
+        for point in self.last_drawn_ns.keys() {
+            scene.add_arm(&self.site, self.path(point));
+        }
     }
 
     fn path(&self, point: &str) -> String {

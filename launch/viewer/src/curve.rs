@@ -1,4 +1,8 @@
 //! One curve in Rerun: values over time, downsampled without losing peaks.
+//!
+//! Time is cut into intervals, of which only the least and the greatest value are kept. The latest
+//! interval is *open*, since more values may fall into it. The points of closed intervals are
+//! buffered, and sent to Rerun as columns. Times are in ns since the Unix epoch.
 
 use rerun::{RecordingStream, Scalars, SeriesLines, TimeColumn};
 
@@ -13,13 +17,25 @@ pub struct Curve {
     entity: String,
     downsampler: Downsampler,
     /// Whether a value has come since the last flush.
-    moves: bool,
+    has_new_values: bool,
     /// The greatest absolute value.
     pub peak: f64,
     /// How many points were sent.
     pub sent: usize,
+    unsent: PointColumns,
+}
+
+#[derive(Default)]
+struct PointColumns {
     times: Vec<i64>,
     values: Vec<f64>,
+}
+
+impl PointColumns {
+    fn push(&mut self, time: i64, value: f64) {
+        self.times.push(time);
+        self.values.push(value);
+    }
 }
 
 impl Curve {
@@ -28,60 +44,46 @@ impl Curve {
         Self {
             entity,
             downsampler: Downsampler::new(max_hz),
-            moves: false,
+            has_new_values: false,
             peak: 0.0,
             sent: 0,
-            times: Vec::new(),
-            values: Vec::new(),
+            unsent: PointColumns::default(),
         }
     }
 
-    /// Takes a value; `time` is ns since the Unix epoch.
     pub fn push(&mut self, time: i64, value: f64) {
         if value.is_finite() {
             self.peak = self.peak.max(value.abs());
         }
-        self.moves = true;
-        let Self { downsampler, times, values, .. } = self;
-        downsampler.push(time, value, |time, value| {
-            times.push(time);
-            values.push(value);
-        });
-    }
-
-    fn close_interval(&mut self) {
-        let Self { downsampler, times, values, .. } = self;
-        downsampler.close_interval(|time, value| {
-            times.push(time);
-            values.push(value);
-        });
+        self.has_new_values = true;
+        self.downsampler.push(time, value, |time, value| self.unsent.push(time, value));
     }
 
     /// Sends the buffered points. The open interval is sent too if no value has come since the last
-    /// call, or if `at_once`.
+    /// call, or if `is_final`.
     ///
     /// # Errors
     /// Rerun refused them.
-    pub fn send(&mut self, stream: &RecordingStream, at_once: bool) -> Result<(), ViewError> {
-        if !std::mem::take(&mut self.moves) || at_once {
-            self.close_interval();
+    pub fn send(&mut self, stream: &RecordingStream, is_final: bool) -> Result<(), ViewError> {
+        if !self.has_new_values || is_final {
+            self.downsampler.close_interval(|time, value| self.unsent.push(time, value));
         }
-        if self.times.is_empty() {
+        self.has_new_values = false;
+        let count = self.unsent.times.len();
+        if count == 0 {
             return Ok(());
         }
-        match (self.sent, self.times.len()) {
-            (0, 1) => {
-                let dot = SeriesLines::new().with_widths([DOT_WIDTH]);
-                stream.log_static(self.entity.as_str(), &dot)?;
-            }
-            (1, _) => {
-                stream.log_static(self.entity.as_str(), &SeriesLines::clear_fields())?;
-            }
-            _ => {}
+
+        // A lone point is drawn as a thick dot, until a second one makes it a line.
+        if self.sent == 0 && count == 1 {
+            let dot = SeriesLines::new().with_widths([DOT_WIDTH]);
+            stream.log_static(self.entity.as_str(), &dot)?;
+        } else if self.sent == 1 {
+            stream.log_static(self.entity.as_str(), &SeriesLines::clear_fields())?;
         }
-        self.sent += self.times.len();
-        let times = std::mem::take(&mut self.times);
-        let values = std::mem::take(&mut self.values);
+
+        self.sent += count;
+        let PointColumns { times, values } = std::mem::take(&mut self.unsent);
         let columns = Scalars::new(values)
             .columns_of_unit_batches()
             .map_err(|error| ViewError::Rerun(error.to_string()))?;
@@ -93,52 +95,62 @@ impl Curve {
 
 /// Min-max downsampling: keeps the least and the greatest value of each interval, in their order.
 pub struct Downsampler {
-    interval: i64,
-    until: i64,
-    low: (i64, f64),
-    high: (i64, f64),
-    any: bool,
+    /// With a length of 0, every point is kept.
+    interval_ns: i64,
+    open: Option<OpenInterval>,
+}
+
+struct OpenInterval {
+    end: i64,
+    low: CurvePoint,
+    high: CurvePoint,
+}
+
+#[derive(Clone, Copy)]
+struct CurvePoint {
+    time: i64,
+    value: f64,
 }
 
 impl Downsampler {
     /// At most about `max_hz` points per second come out; 0 or less keeps every point.
     pub fn new(max_hz: f64) -> Self {
         // Two points leave an interval, so it is twice as long as the wanted spacing.
-        let interval = if max_hz > 0.0 { (2e9 / max_hz) as i64 } else { 0 };
-        Self { interval, until: i64::MIN, low: (0, 0.0), high: (0, 0.0), any: false }
+        let interval_ns = if max_hz > 0.0 { (2e9 / max_hz) as i64 } else { 0 };
+        Self { interval_ns, open: None }
     }
 
     /// Takes a point and hands out those of the interval it closes.
-    pub fn push(&mut self, time: i64, value: f64, mut out: impl FnMut(i64, f64)) {
-        if self.interval == 0 {
-            return out(time, value);
+    pub fn push(&mut self, time: i64, value: f64, mut emit: impl FnMut(i64, f64)) {
+        if self.interval_ns == 0 {
+            return emit(time, value);
         }
-        if self.any && time < self.until {
-            if value < self.low.1 {
-                self.low = (time, value);
+
+        let point = CurvePoint { time, value };
+        if let Some(open) = &mut self.open
+            && time < open.end
+        {
+            if value < open.low.value {
+                open.low = point;
             }
-            if value > self.high.1 {
-                self.high = (time, value);
+            if value > open.high.value {
+                open.high = point;
             }
             return;
         }
-        self.close_interval(&mut out);
-        self.until = time.saturating_add(self.interval);
-        self.low = (time, value);
-        self.high = (time, value);
-        self.any = true;
+
+        self.close_interval(&mut emit);
+        let end = time.saturating_add(self.interval_ns);
+        self.open = Some(OpenInterval { end, low: point, high: point });
     }
 
     /// Closes the interval without a later point, and hands out its points.
-    pub fn close_interval(&mut self, mut out: impl FnMut(i64, f64)) {
-        if !std::mem::take(&mut self.any) {
-            return;
-        }
-        let (first, second) =
-            if self.low.0 <= self.high.0 { (self.low, self.high) } else { (self.high, self.low) };
-        out(first.0, first.1);
-        if second.0 > first.0 {
-            out(second.0, second.1);
+    pub fn close_interval(&mut self, mut emit: impl FnMut(i64, f64)) {
+        let Some(OpenInterval { low, high, .. }) = self.open.take() else { return };
+        let (first, second) = if low.time <= high.time { (low, high) } else { (high, low) };
+        emit(first.time, first.value);
+        if second.time > first.time {
+            emit(second.time, second.value);
         }
     }
 }

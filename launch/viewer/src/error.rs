@@ -1,3 +1,5 @@
+//! The errors of showing a live bus or a recording.
+
 use std::path::PathBuf;
 
 /// Why the viewer node stops, and what to do about it.

@@ -1,4 +1,6 @@
-//! The parts of a recording that a conversion could not read.
+//! Tracks the parts of a recording that could not be read while it was converted for Rerun.
+//!
+//! A conversion goes on past such a gap. Afterwards its caller decides whether to use the result.
 
 use std::error::Error;
 use std::io;
@@ -23,7 +25,7 @@ impl Gaps {
     }
 
     /// Fails if a part of the recording in this folder was damaged or out of reach.
-    pub fn refuse(self, folder: &Path) -> Result<(), StoreError> {
+    pub fn require_none(self, folder: &Path) -> Result<(), StoreError> {
         let Some(first) = self.first else { return Ok(()) };
         let source = io::Error::other(first);
         Err(StoreError::Io { path: folder.to_owned(), doing: "show all of this range", source })

@@ -1,3 +1,5 @@
+//! The settings of a viewer node, as a launch file or the command line gives them.
+
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -100,7 +102,7 @@ pub struct ViewOptions {
     pub qos: Option<String>,
     /// What the data server keeps for viewers that connect late, in MiB.
     pub memory_mib: u64,
-    /// Name of its participants; else `SITE/viewer`.
+    /// The name of the viewer's participants. The default is `SITE/viewer`.
     pub name: Option<String>,
 }
 

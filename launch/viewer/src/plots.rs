@@ -1,10 +1,16 @@
-//! Which fields of a topic share a plot: those that one axis suits.
+//! Decides which fields of a topic share a plot, so that one axis suits them all.
+//!
+//! Fields with the same unit share one, and so do the parts of one *parent* member, such as
+//! `position.x` and `position.y`. The remaining fields are grouped by their *peak*, the greatest
+//! absolute value so far.
 
 use tidewire_idl::{Column, ColumnType};
 
-/// Fields without a unit share a plot up to this ratio of their greatest values. Beyond it the small one
+/// Fields without a unit share a plot up to this ratio of their peaks. Beyond it, the small one
 /// would be a flat line.
 const MAX_PEAK_RATIO: f64 = 50.0;
+
+const MAX_NAMES_IN_TITLE: usize = 4;
 
 /// Fields drawn on one axis.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,96 +21,115 @@ pub struct Plot {
     pub fields: Vec<String>,
 }
 
-/// What fields must have in common.
-#[derive(PartialEq)]
-enum Common<'a> {
-    Unit(&'a str),
-    /// The member they are parts of, such as `position` of `position.x`; empty for those of the
-    /// topic itself. Floats and integers are kept apart.
-    Member(&'a str, ColumnType),
+struct DrawnField<'a> {
+    column: &'a Column,
+    peak: f64,
 }
 
-impl<'a> Common<'a> {
+/// What fields must have in common to share a plot.
+#[derive(PartialEq)]
+enum AxisKey<'a> {
+    Unit(&'a str),
+    /// `parent` is empty for the fields of the topic itself.
+    Unitless {
+        parent: &'a str,
+        number_type: ColumnType,
+    },
+}
+
+impl<'a> AxisKey<'a> {
     fn of(column: &'a Column) -> Self {
-        match &column.unit {
-            Some(unit) => Self::Unit(unit),
-            None => {
-                let kind = match column.ty {
-                    ColumnType::F32 => ColumnType::F64,
-                    ColumnType::U64 => ColumnType::I64,
-                    other => other,
-                };
-                Self::Member(member(&column.name), kind)
-            }
+        if let Some(unit) = &column.unit {
+            return Self::Unit(unit);
         }
+        // Floats and integers are kept apart, but their width and sign do not matter.
+        let number_type = match column.ty {
+            ColumnType::F32 => ColumnType::F64,
+            ColumnType::U64 => ColumnType::I64,
+            other => other,
+        };
+        Self::Unitless { parent: parent_member(&column.name), number_type }
     }
 }
 
-/// Sorts fields into plots. `peaks` has the greatest absolute value of each column so far; `None` for
-/// columns that are not drawn.
+/// Sorts fields into plots. `peaks` has an entry for each column, `None` if it is not drawn.
 pub fn plots(columns: &[Column], peaks: &[Option<f64>]) -> Vec<Plot> {
-    let mut groups: Vec<(Common<'_>, Vec<(&Column, f64)>)> = Vec::new();
-    for (column, peak) in columns.iter().zip(peaks) {
-        let Some(peak) = *peak else { continue };
-        let common = Common::of(column);
-        match groups.iter_mut().find(|(other, _)| *other == common) {
-            Some((_, fields)) => fields.push((column, peak)),
-            None => groups.push((common, vec![(column, peak)])),
+    let drawn = columns
+        .iter()
+        .zip(peaks)
+        .filter_map(|(column, &peak)| Some(DrawnField { column, peak: peak? }));
+
+    let mut plots = Vec::new();
+    for (key, fields) in group_by(drawn, |field| AxisKey::of(field.column)) {
+        if let AxisKey::Unitless { parent: "", .. } = key {
+            plots.extend(plots_by_magnitude(fields));
+        } else {
+            plots.push(plot_of(&fields));
+        }
+    }
+    plots
+}
+
+/// Splits the fields wherever one peak is far greater than the next smaller one.
+fn plots_by_magnitude(fields: Vec<DrawnField>) -> Vec<Plot> {
+    let mut peaks: Vec<f64> =
+        fields.iter().map(|field| field.peak).filter(|&peak| peak > 0.0).collect();
+    peaks.sort_by(f64::total_cmp);
+
+    // Each threshold is the smallest peak of a group, and the smallest group needs none.
+    let jumps = peaks.windows(2).filter(|pair| pair[1] > MAX_PEAK_RATIO * pair[0]);
+    let thresholds: Vec<f64> = jumps.map(|pair| pair[1]).collect();
+
+    let groups =
+        group_by(fields, |field| thresholds.partition_point(|&threshold| threshold <= field.peak));
+    groups.iter().map(|(_, fields)| plot_of(fields)).collect()
+}
+
+/// Groups items by a key. The groups are in the order of their first items.
+fn group_by<T, K: PartialEq>(
+    items: impl IntoIterator<Item = T>,
+    key_of: impl Fn(&T) -> K,
+) -> Vec<(K, Vec<T>)> {
+    let mut groups: Vec<(K, Vec<T>)> = Vec::new();
+    for item in items {
+        let key = key_of(&item);
+        match groups.iter_mut().find(|(other, _)| *other == key) {
+            Some((_, group)) => group.push(item),
+            None => groups.push((key, vec![item])),
         }
     }
     groups
-        .into_iter()
-        .flat_map(|(common, fields)| match common {
-            Common::Member("", _) => by_size(fields),
-            _ => vec![fields],
-        })
-        .map(|fields| Plot {
-            title: title(&fields),
-            fields: fields.iter().map(|(column, _)| column.name.clone()).collect(),
-        })
-        .collect()
 }
 
-/// Splits the fields where one peak is far greater than the next.
-fn by_size(fields: Vec<(&Column, f64)>) -> Vec<Vec<(&Column, f64)>> {
-    let mut sizes: Vec<f64> = fields.iter().map(|(_, peak)| *peak).filter(|p| *p > 0.0).collect();
-    sizes.sort_by(f64::total_cmp);
-    // The smallest peak of each group but the first.
-    let limits: Vec<f64> = sizes
-        .windows(2)
-        .filter(|pair| pair[1] > MAX_PEAK_RATIO * pair[0])
-        .map(|pair| pair[1])
-        .collect();
-    let part = |peak: f64| limits.iter().filter(|limit| peak >= **limit).count();
-    let mut parts: Vec<(usize, Vec<(&Column, f64)>)> = Vec::new();
-    for field in fields {
-        let at = part(field.1);
-        match parts.iter_mut().find(|(other, _)| *other == at) {
-            Some((_, fields)) => fields.push(field),
-            None => parts.push((at, vec![field])),
-        }
-    }
-    parts.into_iter().map(|(_, fields)| fields).collect()
+fn plot_of(fields: &[DrawnField]) -> Plot {
+    let names = fields.iter().map(|field| field.column.name.clone()).collect();
+    Plot { title: title(fields), fields: names }
 }
 
-/// The fields by name, parts of one member once, and their unit.
-fn title(fields: &[(&Column, f64)]) -> String {
+/// Lists the fields and their unit. The parts of one member appear once, under its name.
+fn title(fields: &[DrawnField]) -> String {
     let mut names: Vec<&str> = Vec::new();
-    for (column, _) in fields {
-        let whole = member(&column.name);
-        let name = if whole.is_empty() { column.name.as_str() } else { whole };
+    for DrawnField { column, .. } in fields {
+        let parent = parent_member(&column.name);
+        let name = if parent.is_empty() { column.name.as_str() } else { parent };
         if !names.contains(&name) {
             names.push(name);
         }
     }
-    let more = if names.len() > 4 { ", …" } else { "" };
-    let unit = fields.first().and_then(|(column, _)| column.unit.as_deref());
-    let unit = unit.map(|unit| format!(" ({unit})")).unwrap_or_default();
-    format!("{}{more}{unit}", names[..names.len().min(4)].join(", "))
+    if names.len() > MAX_NAMES_IN_TITLE {
+        names.truncate(MAX_NAMES_IN_TITLE);
+        names.push("…");
+    }
+
+    let names = names.join(", ");
+    match fields.first().and_then(|field| field.column.unit.as_deref()) {
+        Some(unit) => format!("{names} ({unit})"),
+        None => names,
+    }
 }
 
-/// `pose.position` of `pose.position.x`, `effort` of `effort[2]`, nothing of `price`.
-fn member(name: &str) -> &str {
+/// Returns `pose.position` for `pose.position.x`, `effort` for `effort[2]`, and "" for `price`.
+fn parent_member(name: &str) -> &str {
     name.rfind(['.', '[']).map_or("", |end| &name[..end])
 }
 

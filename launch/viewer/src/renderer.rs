@@ -1,4 +1,8 @@
-//! Renders the samples of a topic: as curves, as parts of a robot, or events as lines of text.
+//! Chooses how a topic is shown, by its type, and passes its samples on. Live views and recordings
+//! both go through here.
+//!
+//! The messages of ROS 2 that have a picture become parts of a robot, Tidewire's own events become
+//! log lines, and all else becomes curves. A *site* is the bus or the recording that is shown.
 
 use rerun::{RecordingStream, Scalars, TextLog, TextLogLevel};
 use tidewire_bus::origin::point_of_key;
@@ -8,30 +12,34 @@ use tidewire_types::sensor::JointState;
 
 use crate::ViewError;
 use crate::arm::Arms;
-use crate::robot::{Fleet, Skeletons, VideoFrame};
+use crate::robot::{FleetTopic, Skeletons, VideoFrame};
 use crate::scene::{Scene, TIMELINE, topic_path};
 use crate::series::TopicCurves;
 
 /// Renders the samples of one topic.
 pub enum Renderer {
-    /// With the arms in 3D, where it has their joints.
+    /// The joint states of the simulated arm are drawn in 3D as well.
     Curves(Box<TopicCurves>, Option<Arms>),
-    Robot(Box<Fleet>),
-    /// With the name of the site.
-    Anomalies(String),
-    /// With the name of the site.
-    Truths(String),
-    Forecasts(String),
+    Robot(Box<FleetTopic>),
+    Anomalies {
+        site: String,
+    },
+    InjectedFaults {
+        site: String,
+    },
+    Forecasts {
+        site: String,
+    },
 }
 
 impl Renderer {
     pub fn new(site: &str, topic: &str, ty: &TypeHandle, max_hz: f64) -> Self {
         match ty.name.as_str() {
-            Anomaly::TYPE_NAME => Self::Anomalies(site.to_owned()),
-            FaultTruth::TYPE_NAME => Self::Truths(site.to_owned()),
-            Forecast::TYPE_NAME => Self::Forecasts(site.to_owned()),
-            name => match Fleet::new(site, topic, ty) {
-                Some(robot) => Self::Robot(Box::new(robot)),
+            Anomaly::TYPE_NAME => Self::Anomalies { site: site.to_owned() },
+            FaultTruth::TYPE_NAME => Self::InjectedFaults { site: site.to_owned() },
+            Forecast::TYPE_NAME => Self::Forecasts { site: site.to_owned() },
+            name => match FleetTopic::new(site, topic, ty) {
+                Some(fleet) => Self::Robot(Box::new(fleet)),
                 None => {
                     let arms = (name == JointState::TYPE_NAME).then(|| Arms::new(site, max_hz));
                     Self::Curves(Box::new(TopicCurves::new(site, topic, ty, max_hz)), arms)
@@ -60,34 +68,34 @@ impl Renderer {
         out: &RecordingStream,
     ) -> Result<bool, ViewError> {
         let payload = &sample.payload;
-        let point = |key_point: &str| point_of_key(&sample.info.point, key_point).into_owned();
+        // A writer, such as a bridge, may ask for its site to come before the key's point.
+        let full_point = |key_point: &str| point_of_key(&sample.info.point, key_point).into_owned();
         match self {
             Self::Robot(fleet) => fleet.show(sample, robot, skeletons, out),
             Self::Curves(curves, arms) => {
-                arms.iter_mut().try_for_each(|arms| arms.show(sample, out))?;
+                if let Some(arms) = arms {
+                    arms.show(sample, out)?;
+                }
                 Ok(curves.push(&sample.info.point, sample.info.source_time, payload).is_ok())
             }
-            Self::Anomalies(site) => match Anomaly::decode(payload) {
-                Ok(mut anomaly) => {
-                    anomaly.point = point(&anomaly.point);
-                    log_anomaly(site, &anomaly, out).map(|()| true)
-                }
-                Err(_) => Ok(false),
-            },
-            Self::Truths(site) => match FaultTruth::decode(payload) {
-                Ok(mut truth) => {
-                    truth.point = point(&truth.point);
-                    log_truth(site, &truth, out).map(|()| true)
-                }
-                Err(_) => Ok(false),
-            },
-            Self::Forecasts(site) => match Forecast::decode(payload) {
-                Ok(mut forecast) => {
-                    forecast.point = point(&forecast.point);
-                    log_forecast(site, &forecast, out).map(|()| true)
-                }
-                Err(_) => Ok(false),
-            },
+            Self::Anomalies { site } => {
+                let Ok(mut anomaly) = Anomaly::decode(payload) else { return Ok(false) };
+                anomaly.point = full_point(&anomaly.point);
+                log_anomaly(site, &anomaly, out)?;
+                Ok(true)
+            }
+            Self::InjectedFaults { site } => {
+                let Ok(mut truth) = FaultTruth::decode(payload) else { return Ok(false) };
+                truth.point = full_point(&truth.point);
+                log_injected_fault(site, &truth, out)?;
+                Ok(true)
+            }
+            Self::Forecasts { site } => {
+                let Ok(mut forecast) = Forecast::decode(payload) else { return Ok(false) };
+                forecast.point = full_point(&forecast.point);
+                log_forecast(site, &forecast, out)?;
+                Ok(true)
+            }
         }
     }
 
@@ -100,12 +108,13 @@ impl Renderer {
     pub fn sent(&self) -> usize {
         match self {
             Self::Curves(curves, _) => curves.sent(),
-            Self::Robot(robot) => robot.sent(),
-            Self::Anomalies(_) | Self::Truths(_) | Self::Forecasts(_) => 0,
+            Self::Robot(fleet) => fleet.sent(),
+            Self::Anomalies { .. } | Self::InjectedFaults { .. } | Self::Forecasts { .. } => 0,
         }
     }
 
-    /// Sends the buffered points; with `at_once` also those of open intervals.
+    /// Sends the buffered points of curves, and adds new views to the scene. The final flush also
+    /// sends what is held back while more samples may come.
     ///
     /// # Errors
     /// Rerun refused it.
@@ -113,16 +122,18 @@ impl Renderer {
         &mut self,
         out: &RecordingStream,
         scene: &mut Scene,
-        at_once: bool,
+        is_final: bool,
     ) -> Result<(), ViewError> {
         match self {
             Self::Curves(curves, arms) => {
-                curves.flush(out, at_once)?;
-                curves.lay_out(scene, at_once);
-                arms.iter().for_each(|arms| arms.lay_out(scene));
+                curves.flush(out, is_final)?;
+                curves.lay_out(scene, is_final);
+                if let Some(arms) = arms {
+                    arms.lay_out(scene);
+                }
             }
-            Self::Robot(robot) => robot.lay_out(scene),
-            Self::Anomalies(_) | Self::Truths(_) | Self::Forecasts(_) => {}
+            Self::Robot(fleet) => fleet.lay_out(scene),
+            Self::Anomalies { .. } | Self::InjectedFaults { .. } | Self::Forecasts { .. } => {}
         }
         Ok(())
     }
@@ -148,26 +159,40 @@ fn log_anomaly(site: &str, anomaly: &Anomaly, out: &RecordingStream) -> Result<(
 
 /// Draws the last value of each forecast with its prediction interval, as a curve that runs ahead
 /// of the actual values.
-fn log_forecast(site: &str, next: &Forecast, out: &RecordingStream) -> Result<(), ViewError> {
-    let path = topic_path(site, &next.point, &next.topic);
-    let Some(last) = next.values.len().checked_sub(1) else { return Ok(()) };
-    let ahead = next.step_ns.saturating_mul(next.values.len() as i64);
-    out.set_timestamp_nanos_since_epoch(TIMELINE, next.made_ns.saturating_add(ahead));
-    for (name, values) in [("expected", &next.values), ("low", &next.low), ("high", &next.high)] {
+fn log_forecast(site: &str, forecast: &Forecast, out: &RecordingStream) -> Result<(), ViewError> {
+    let path = topic_path(site, &forecast.point, &forecast.topic);
+    let Some(last) = forecast.values.len().checked_sub(1) else { return Ok(()) };
+    let horizon_ns = forecast.step_ns.saturating_mul(forecast.values.len() as i64);
+    out.set_timestamp_nanos_since_epoch(TIMELINE, forecast.made_ns.saturating_add(horizon_ns));
+
+    for (name, values) in
+        [("expected", &forecast.values), ("low", &forecast.low), ("high", &forecast.high)]
+    {
         if let Some(value) = values.get(last) {
-            out.log(format!("{path}/forecast/{}/{name}", next.field), &Scalars::single(*value))?;
+            out.log(
+                format!("{path}/forecast/{}/{name}", forecast.field),
+                &Scalars::single(*value),
+            )?;
         }
     }
     Ok(())
 }
 
-fn log_truth(site: &str, truth: &FaultTruth, out: &RecordingStream) -> Result<(), ViewError> {
+/// Logs the start or the end of a fault that a simulator has injected.
+fn log_injected_fault(
+    site: &str,
+    truth: &FaultTruth,
+    out: &RecordingStream,
+) -> Result<(), ViewError> {
     let path = topic_path(site, &truth.point, &truth.topic);
-    let over = truth.end_ns > truth.start_ns;
-    out.set_timestamp_nanos_since_epoch(TIMELINE, if over { truth.end_ns } else { truth.start_ns });
+    let has_ended = truth.end_ns > truth.start_ns;
+    out.set_timestamp_nanos_since_epoch(
+        TIMELINE,
+        if has_ended { truth.end_ns } else { truth.start_ns },
+    );
     let text = format!(
         "injected {} {} {}: {} {}",
-        if over { "end of" } else { "start of" },
+        if has_ended { "end of" } else { "start of" },
         truth.kind,
         truth.point,
         truth.topic,

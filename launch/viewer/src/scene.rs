@@ -1,5 +1,8 @@
-//! The blueprint: a container per site, a view per point and topic, and anomalies below. A topic
-//! whose fields need several plots has a tab for each.
+//! Arranges the views in Rerun, which calls that a *blueprint*, and names the entities of curves.
+//!
+//! Each *site*, a bus or a recording, has a container with a view for each topic of each *point*,
+//! the machine that samples come from. A topic whose fields need several plots has a tab for each,
+//! and so has each ROS 2 robot. The log of anomalies is below all sites.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,19 +15,34 @@ use rerun::{CoordinateFrame, EntityPath, RecordingStream};
 
 use crate::ViewError;
 use crate::plots::Plot;
-use crate::robot::{Layout, RobotName};
+use crate::robot::{RobotLayout, RobotName};
 
 /// The timeline all entities are on: source time.
 pub const TIMELINE: &str = "time";
 
-/// What the scene shows: site → point → topic → plots.
+/// The sites are this many times as high as the log.
+const SITES_TO_LOG_RATIO: f32 = 4.0;
+
+const MAX_GRID_COLUMNS: f64 = 5.0;
+
+type PlotsByTopic = BTreeMap<String, Vec<Plot>>;
+type TopicsByPoint = BTreeMap<String, PlotsByTopic>;
+
+#[derive(Default)]
+struct SceneRobot {
+    layout: RobotLayout,
+    /// The coordinate frame that the robot's 3D view was last given.
+    root_frame: Option<String>,
+}
+
+/// All that needs a view so far.
 #[derive(Default)]
 pub struct Scene {
-    sites: BTreeMap<String, BTreeMap<String, BTreeMap<String, Vec<Plot>>>>,
-    /// Each with the frame that its 3D view was last given.
-    robots: BTreeMap<RobotName, (Layout, Option<String>)>,
+    sites: BTreeMap<String, TopicsByPoint>,
+    robots: BTreeMap<RobotName, SceneRobot>,
     /// The entities of each site's arms.
     arms: BTreeMap<String, BTreeSet<String>>,
+    /// Something was added since the blueprint was last sent.
     changed: bool,
 }
 
@@ -33,13 +51,16 @@ impl Scene {
     pub fn add(&mut self, site: &str, point: &str, topic: &str, plots: Vec<Plot>) {
         let topics =
             self.sites.entry(site.to_owned()).or_default().entry(point.to_owned()).or_default();
-        self.changed |= topics.insert(topic.to_owned(), plots).is_none();
+        let is_new = topics.insert(topic.to_owned(), plots).is_none();
+        self.changed |= is_new;
     }
 
     /// Notes what topics of ROS 2 have shown.
-    pub fn add_robot(&mut self, name: &RobotName, layout: Layout) {
+    pub fn add_robot(&mut self, name: &RobotName, layout: RobotLayout) {
+        // The site needs a container even if it has no curves.
         self.sites.entry(name.site.clone()).or_default();
-        self.changed |= self.robots.entry(name.clone()).or_default().0.merge(layout);
+        let robot = self.robots.entry(name.clone()).or_default();
+        self.changed |= robot.layout.merge(layout);
     }
 
     /// Notes the entity of an arm.
@@ -47,27 +68,31 @@ impl Scene {
         self.changed |= self.arms.entry(site.to_owned()).or_default().insert(path);
     }
 
-    /// Sends the layout where something new appeared since the last call. Only then: it replaces
-    /// what a person has arranged by hand.
+    /// Sends the blueprint, but only if something was added since the last call, because it
+    /// replaces what a person has arranged by hand.
     ///
     /// # Errors
     /// Rerun refused the blueprint.
     pub fn send(&mut self, stream: &RecordingStream) -> Result<(), ViewError> {
-        for (name, (layout, sent)) in &mut self.robots {
-            if let Some(root) = layout.root().filter(|root| sent.as_deref() != Some(root)) {
+        for (name, robot) in &mut self.robots {
+            if let Some(root) = robot.layout.root()
+                && robot.root_frame.as_deref() != Some(root)
+            {
                 stream.log_static(name.path(), &CoordinateFrame::new(root))?;
-                *sent = Some(root.to_owned());
+                robot.root_frame = Some(root.to_owned());
             }
         }
-        if !std::mem::take(&mut self.changed) {
-            return Ok(());
+
+        if self.changed {
+            self.changed = false;
+            self.blueprint().send(stream, BlueprintActivation::default())?;
         }
-        self.blueprint().send(stream, BlueprintActivation::default())?;
         Ok(())
     }
 
     fn blueprint(&self) -> Blueprint {
-        let sites: Vec<ContainerLike> = self.sites.keys().map(|site| self.site(site)).collect();
+        let sites: Vec<ContainerLike> =
+            self.sites.keys().map(|site| self.site_container(site)).collect();
         let title = if self.robots.is_empty() {
             "anomalies and injected faults"
         } else {
@@ -76,7 +101,8 @@ impl Scene {
         let log: ContainerLike = TextLogView::new(title).with_contents(["/**"]).into();
         let plots: ContainerLike =
             if sites.len() > 1 { Vertical::new(sites).into() } else { Tabs::new(sites).into() };
-        Blueprint::new(Vertical::new([plots, log]).with_row_shares(vec![4.0, 1.0]))
+
+        Blueprint::new(Vertical::new([plots, log]).with_row_shares(vec![SITES_TO_LOG_RATIO, 1.0]))
             .with_blueprint_panel(BlueprintPanel::from_state(PanelState::Collapsed))
             .with_selection_panel(SelectionPanel::from_state(PanelState::Collapsed))
             .with_time_panel(
@@ -84,65 +110,75 @@ impl Scene {
             )
     }
 
-    fn site(&self, site: &str) -> ContainerLike {
-        let arm = |path: &String| Spatial3DView::new(&path[1..]).with_origin(&**path).into();
-        let plots: Vec<ContainerLike> = self.sites[site]
-            .iter()
-            .flat_map(|(point, topics)| {
-                topics.iter().map(|(topic, plots)| place(site, point, topic, plots))
-            })
-            .chain(self.arms.get(site).into_iter().flatten().map(arm))
-            .collect();
+    fn site_container(&self, site: &str) -> ContainerLike {
+        let views = self.curve_and_arm_views(site);
+        let has_views = !views.is_empty();
+        // The grid is about square.
+        let columns = (views.len() as f64).sqrt().ceil().clamp(1.0, MAX_GRID_COLUMNS) as u32;
+        let grid = Grid::new(views).with_grid_columns(columns);
+
         let robots = self.robots.iter().filter(|(name, _)| name.site == site);
-        let mut tabs: Vec<ContainerLike> =
-            robots.filter_map(|(name, (layout, _))| layout.views(name)).collect();
-        let has_plots = !plots.is_empty();
-        let columns = (plots.len() as f64).sqrt().ceil().clamp(1.0, 5.0) as u32;
-        let plots = Grid::new(plots).with_grid_columns(columns);
+        let mut tabs: Vec<_> =
+            robots.filter_map(|(name, robot)| robot.layout.views(name)).collect();
         if tabs.is_empty() {
-            return plots.with_name(site).into();
+            return grid.with_name(site).into();
         }
-        if has_plots {
-            tabs.push(plots.with_name("curves").into());
+        if has_views {
+            tabs.push(grid.with_name("curves").into());
         }
-        if tabs.len() == 1 { tabs.remove(0) } else { Tabs::new(tabs).with_name(site).into() }
+        tabs_unless_single(tabs, site)
+    }
+
+    fn curve_and_arm_views(&self, site: &str) -> Vec<ContainerLike> {
+        let mut views = Vec::new();
+        for (point, topics) in &self.sites[site] {
+            for (topic, plots) in topics {
+                views.push(topic_container(site, point, topic, plots));
+            }
+        }
+        for path in self.arms.get(site).into_iter().flatten() {
+            let title = path.strip_prefix('/').unwrap_or(path);
+            views.push(Spatial3DView::new(title).with_origin(path.as_str()).into());
+        }
+        views
     }
 }
 
-/// The plots of a topic at a point, one behind the other.
-fn place(site: &str, point: &str, topic: &str, plots: &[Plot]) -> ContainerLike {
+fn topic_container(site: &str, point: &str, topic: &str, plots: &[Plot]) -> ContainerLike {
     let name = format!("{point} {topic}");
-    let view = |(at, plot): (usize, &Plot)| -> ContainerLike {
-        let title = match (plots.len(), at) {
-            (1, _) => name.clone(),
-            (_, 0) => format!("{name}: {}", plot.title),
-            _ => plot.title.clone(),
+    let mut views = Vec::new();
+    for (index, plot) in plots.iter().enumerate() {
+        let title = if plots.len() == 1 {
+            name.clone()
+        } else if index == 0 {
+            format!("{name}: {}", plot.title)
+        } else {
+            plot.title.clone()
         };
-        // Below a field are its instances.
-        let fields = plot.fields.iter().map(|field| {
+
+        // The curves of a keyed topic's instances are below the entity of their field.
+        let contents = plot.fields.iter().map(|field| {
             let path = EntityPath::from(field_path(site, point, topic, field));
             format!("{path}/**")
         });
-        TimeSeriesView::new(title)
-            .with_origin(topic_path(site, point, topic))
-            .with_contents(fields.collect::<Vec<_>>())
-            .into()
-    };
-    let mut views = plots.iter().enumerate().map(view);
-    match (plots.len(), views.next()) {
-        (1, Some(view)) => view,
-        (_, first) => Tabs::new(first.into_iter().chain(views)).with_name(name.clone()).into(),
+        let view = TimeSeriesView::new(title).with_origin(topic_path(site, point, topic));
+        views.push(view.with_contents(contents).into());
     }
+    tabs_unless_single(views, &name)
 }
 
-/// Where a field of a topic is, and below it its instances. Entity paths use `/` between parts, members
-/// `.`.
+fn tabs_unless_single(mut views: Vec<ContainerLike>, name: &str) -> ContainerLike {
+    if views.len() == 1 { views.remove(0) } else { Tabs::new(views).with_name(name).into() }
+}
+
+/// Returns the entity of a field: `pose.q[2]` becomes `/site/point/topic/pose/q2`.
 pub fn field_path(site: &str, point: &str, topic: &str, field: &str) -> String {
     let field = field.replace('.', "/").replace(['[', ']'], "");
     format!("{}/{field}", topic_path(site, point, topic))
 }
 
-/// `/site/point/topic`, where `point` may carry slashes of its own.
+/// Returns `/site/point/topic`. The point may have slashes of its own, and if it begins with the
+/// site, that is not repeated.
 pub fn topic_path(site: &str, point: &str, topic: &str) -> String {
     let point = point.strip_prefix(site).unwrap_or(point);
     format!("/{site}/{}/{}", point.trim_matches('/'), topic.trim_matches('/'))

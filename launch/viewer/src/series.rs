@@ -1,4 +1,8 @@
-//! The numeric columns of one topic, as curves by point and instance.
+//! Draws the numeric fields of one topic as curves, whatever its type.
+//!
+//! Each *instance* has its own set of curves. It is identified by its *point*, the machine that the
+//! samples come from, and by the type's other key members, such as a stock's symbol. All instances
+//! of a point share their plots.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -23,33 +27,34 @@ pub struct TopicCurves {
     topic: String,
     columns: Columns,
     max_hz: f64,
-    /// By point and instance.
-    sets: HashMap<String, InstanceCurves>,
+    /// The instances, by the entity path of their topic with their key appended.
+    instances: HashMap<String, InstanceCurves>,
     /// Points whose plots are laid out.
-    shown: HashSet<String>,
-    row: Row,
+    laid_out_points: HashSet<String>,
+    /// The sample that is being added. The buffers are reused.
+    row: SampleRow,
 }
 
 /// The curves of an instance at a point.
 struct InstanceCurves {
     point: String,
-    since: Instant,
+    first_seen: Instant,
+    /// There is an entry for each column, which is `None` if the column is not drawn.
     curves: Vec<Option<Curve>>,
 }
 
 impl TopicCurves {
-    /// Text, JSON and byte columns draw no curve.
     pub fn new(site: &str, topic: &str, ty: &TypeHandle, max_hz: f64) -> Self {
         let columns = Columns::new(ty);
-        let roles = columns.columns().iter().map(Role::of).collect::<Vec<_>>();
-        let row = Row { numbers: vec![None; roles.len()], roles, ..Row::default() };
+        let roles = columns.columns().iter().map(ColumnRole::of).collect::<Vec<_>>();
+        let row = SampleRow { numbers: vec![None; roles.len()], roles, ..SampleRow::default() };
         Self {
             site: site.to_owned(),
             topic: topic.to_owned(),
             columns,
             max_hz,
-            sets: HashMap::new(),
-            shown: HashSet::new(),
+            instances: HashMap::new(),
+            laid_out_points: HashSet::new(),
             row,
         }
     }
@@ -65,19 +70,19 @@ impl TopicCurves {
         if self.row.point.is_empty() {
             self.row.point.push_str(writer);
         } else if let Cow::Owned(with_site) = point_of_key(writer, &self.row.point) {
+            // The writer, such as a bridge, asks for its site to come before the key's point.
             self.row.point = with_site;
         }
-        let instance = topic_path(&self.site, &self.row.point, &self.topic) + &self.row.key;
-        if !self.sets.contains_key(&instance) {
-            let set = InstanceCurves {
-                point: self.row.point.clone(),
-                since: Instant::now(),
-                curves: self.curves(),
-            };
-            self.sets.insert(instance.clone(), set);
-        }
-        let curves = self.sets.get_mut(&instance).into_iter().flat_map(|set| &mut set.curves);
-        for (curve, value) in curves.zip(&self.row.numbers) {
+
+        let path = topic_path(&self.site, &self.row.point, &self.topic) + &self.row.key;
+        let instance = match self.instances.get_mut(&path) {
+            Some(known) => known,
+            None => {
+                let added = self.new_instance();
+                self.instances.entry(path).or_insert(added)
+            }
+        };
+        for (curve, value) in instance.curves.iter_mut().zip(&self.row.numbers) {
             if let (Some(curve), Some(value)) = (curve, value) {
                 curve.push(time, *value);
             }
@@ -85,75 +90,91 @@ impl TopicCurves {
         Ok(())
     }
 
-    /// Those of the instance in `row`.
-    fn curves(&self) -> Vec<Option<Curve>> {
-        let draws = |column: &Column| {
-            use ColumnType::{Bool, F32, F64, I64, U64};
-            !column.key && matches!(column.ty, Bool | I64 | U64 | F32 | F64)
-        };
-        let curve = |column: &Column| {
-            let field = field_path(&self.site, &self.row.point, &self.topic, &column.name);
-            Curve::new(field + &self.row.key, self.max_hz)
-        };
-        self.columns.columns().iter().map(|column| draws(column).then(|| curve(column))).collect()
-    }
-
-    /// Lays out the plots of new points, `at_once` or after observing their values.
-    pub fn lay_out(&mut self, scene: &mut Scene, at_once: bool) {
-        let is_due = |set: &&InstanceCurves| {
-            !self.shown.contains(&set.point) && (at_once || set.since.elapsed() >= LAYOUT_DELAY)
-        };
-        let due: HashSet<String> =
-            self.sets.values().filter(is_due).map(|set| set.point.clone()).collect();
-        for point in due {
-            let mut peaks = vec![None; self.columns.columns().len()];
-            for set in self.sets.values().filter(|set| set.point == point) {
-                for (peak, curve) in peaks.iter_mut().zip(&set.curves) {
-                    if let Some(curve) = curve {
-                        *peak = Some(peak.unwrap_or(0.0_f64).max(curve.peak));
-                    }
-                }
-            }
-            let plots = plots(self.columns.columns(), &peaks);
-            if !plots.is_empty() {
-                scene.add(&self.site, &point, &self.topic, plots);
-            }
-            self.shown.insert(point);
+    /// Creates the curves for the instance of the current row.
+    fn new_instance(&self) -> InstanceCurves {
+        InstanceCurves {
+            point: self.row.point.clone(),
+            first_seen: Instant::now(),
+            curves: self.columns.columns().iter().map(|column| self.new_curve(column)).collect(),
         }
     }
 
-    /// How many points were sent.
-    pub fn sent(&self) -> usize {
-        let sets = self.sets.values();
-        sets.flat_map(|set| &set.curves).flatten().map(|curve| curve.sent).sum()
+    /// Keys and columns of text, JSON or bytes have no curve.
+    fn new_curve(&self, column: &Column) -> Option<Curve> {
+        use ColumnType::{Bool, F32, F64, I64, U64};
+        if column.key || !matches!(column.ty, Bool | I64 | U64 | F32 | F64) {
+            return None;
+        }
+        let field = field_path(&self.site, &self.row.point, &self.topic, &column.name);
+        Some(Curve::new(field + &self.row.key, self.max_hz))
     }
 
-    /// Sends the points buffered since the last call. A curve's open interval is sent too if no
-    /// value has come since then, or if `at_once`.
+    /// Adds the plots of new points to the scene, after observing their values for a while. The
+    /// final call does not wait.
+    pub fn lay_out(&mut self, scene: &mut Scene, is_final: bool) {
+        let due_points: HashSet<String> = self
+            .instances
+            .values()
+            .filter(|instance| !self.laid_out_points.contains(&instance.point))
+            .filter(|instance| is_final || instance.first_seen.elapsed() >= LAYOUT_DELAY)
+            .map(|instance| instance.point.clone())
+            .collect();
+
+        for point in due_points {
+            let plots = plots(self.columns.columns(), &self.peaks(&point));
+            if !plots.is_empty() {
+                scene.add(&self.site, &point, &self.topic, plots);
+            }
+            self.laid_out_points.insert(point);
+        }
+    }
+
+    /// Returns the greatest absolute value of each drawn column, over all instances of a point.
+    fn peaks(&self, point: &str) -> Vec<Option<f64>> {
+        let mut peaks = vec![None; self.columns.columns().len()];
+        for instance in self.instances.values().filter(|instance| instance.point == point) {
+            for (peak, curve) in peaks.iter_mut().zip(&instance.curves) {
+                if let Some(curve) = curve {
+                    *peak = Some(curve.peak.max(peak.unwrap_or(0.0)));
+                }
+            }
+        }
+        peaks
+    }
+
+    /// Returns how many values of curves were sent.
+    pub fn sent(&self) -> usize {
+        let instances = self.instances.values();
+        instances.flat_map(|instance| &instance.curves).flatten().map(|curve| curve.sent).sum()
+    }
+
+    /// Sends the values that were buffered since the last call. Downsampling holds a curve's latest
+    /// values back until it pauses, or until the final call.
     ///
     /// # Errors
     /// Rerun refused the chunk.
-    pub fn flush(&mut self, stream: &RecordingStream, at_once: bool) -> Result<(), ViewError> {
-        let sets = self.sets.values_mut();
-        for curve in sets.flat_map(|set| &mut set.curves).flatten() {
-            curve.send(stream, at_once)?;
+    pub fn flush(&mut self, stream: &RecordingStream, is_final: bool) -> Result<(), ViewError> {
+        let instances = self.instances.values_mut();
+        for curve in instances.flat_map(|instance| &mut instance.curves).flatten() {
+            curve.send(stream, is_final)?;
         }
         Ok(())
     }
 }
 
+/// Whether a column holds data, the key member `point`, or another part of the key.
 #[derive(Clone, Copy, PartialEq)]
-enum Role {
+enum ColumnRole {
     Value,
     Point,
-    Instance,
+    OtherKey,
 }
 
-impl Role {
+impl ColumnRole {
     fn of(column: &Column) -> Self {
         match (column.key, column.name.as_str()) {
             (true, "point") => Self::Point,
-            (true, _) => Self::Instance,
+            (true, _) => Self::OtherKey,
             (false, _) => Self::Value,
         }
     }
@@ -161,58 +182,58 @@ impl Role {
 
 /// One sample: its numbers by column, its point, and the rest of its key.
 #[derive(Default)]
-struct Row {
+struct SampleRow {
     numbers: Vec<Option<f64>>,
-    roles: Vec<Role>,
+    roles: Vec<ColumnRole>,
     point: String,
     /// `/AAPL` for a topic keyed by symbol: a level of the entity tree per key member.
     key: String,
 }
 
-impl Row {
+impl SampleRow {
     fn clear(&mut self) {
         self.numbers.fill(None);
         self.point.clear();
         self.key.clear();
     }
 
-    fn set(&mut self, col: usize, value: f64) {
-        self.numbers[col] = Some(value);
-        if self.roles[col] == Role::Instance {
+    fn set(&mut self, column: usize, value: f64) {
+        self.numbers[column] = Some(value);
+        if self.roles[column] == ColumnRole::OtherKey {
             // Writing into a String cannot fail.
             let _ = write!(self.key, "/{value}");
         }
     }
 }
 
-impl ColumnSink for Row {
-    fn null(&mut self, _col: usize) {}
-    fn bool(&mut self, col: usize, v: bool) {
-        self.set(col, f64::from(u8::from(v)));
+impl ColumnSink for SampleRow {
+    fn null(&mut self, _column: usize) {}
+    fn bool(&mut self, column: usize, value: bool) {
+        self.set(column, f64::from(u8::from(value)));
     }
-    fn i64(&mut self, col: usize, v: i64) {
-        self.set(col, v as f64);
+    fn i64(&mut self, column: usize, value: i64) {
+        self.set(column, value as f64);
     }
-    fn u64(&mut self, col: usize, v: u64) {
-        self.set(col, v as f64);
+    fn u64(&mut self, column: usize, value: u64) {
+        self.set(column, value as f64);
     }
-    fn f32(&mut self, col: usize, v: f32) {
-        self.set(col, f64::from(v));
+    fn f32(&mut self, column: usize, value: f32) {
+        self.set(column, f64::from(value));
     }
-    fn f64(&mut self, col: usize, v: f64) {
-        self.set(col, v);
+    fn f64(&mut self, column: usize, value: f64) {
+        self.set(column, value);
     }
-    fn text(&mut self, col: usize, v: &str) {
-        match self.roles[col] {
-            Role::Point => self.point.push_str(v),
-            Role::Instance => {
+    fn text(&mut self, column: usize, value: &str) {
+        match self.roles[column] {
+            ColumnRole::Point => self.point.push_str(value),
+            ColumnRole::OtherKey => {
                 self.key.push('/');
-                self.key.push_str(v);
+                self.key.push_str(value);
             }
-            Role::Value => {}
+            ColumnRole::Value => {}
         }
     }
-    fn bytes(&mut self, _col: usize, _v: &[u8]) {}
+    fn bytes(&mut self, _column: usize, _value: &[u8]) {}
 }
 
 #[cfg(test)]

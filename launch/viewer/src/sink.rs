@@ -1,4 +1,6 @@
-//! Opens the output: a file, a running viewer, a spawned one, or the web page.
+//! Opens the output of a view: a file, a running viewer, a spawned one, or a web page.
+//!
+//! The servers that this starts listen on 127.0.0.1 only.
 //!
 //! ```
 //! assert!(tidewire_viewer::sink::speaks("rerun-cli 0.36.1 [rustc 1.92.0]", "0.36.3"));
@@ -9,11 +11,15 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::Command;
 
-use rerun::external::re_uri::{self, ProxyUri};
+use rerun::external::re_uri::ProxyUri;
 use rerun::{RecordingStream, RecordingStreamBuilder};
 
-use crate::sender::Sender;
+use crate::sender::ViewerSender;
 use crate::{RERUN_VERSION, Target, ViewError, ViewOptions};
+
+// A spawned viewer may use a multiple of the memory that is set for buffering, with a minimum.
+const VIEWER_MEMORY_FACTOR: u64 = 4;
+const MIN_VIEWER_MEMORY_MB: u64 = 1024;
 
 /// An open target. Dropping it ends its servers.
 pub struct Sink {
@@ -24,7 +30,7 @@ pub struct Sink {
     /// Rerun's page server, whose type is private.
     _page: Option<Box<dyn std::any::Any>>,
     /// Sends to a viewer in another process.
-    sender: Option<Sender>,
+    sender: Option<ViewerSender>,
 }
 
 impl Sink {
@@ -41,7 +47,7 @@ impl Sink {
 impl Drop for Sink {
     fn drop(&mut self) {
         if let Some(sender) = &self.sender {
-            sender.end();
+            sender.stop();
         }
     }
 }
@@ -65,7 +71,7 @@ pub(crate) fn builder() -> RecordingStreamBuilder {
     RecordingStreamBuilder::new("tidewire")
 }
 
-/// An `.rrd` file.
+/// Opens a stream into an `.rrd` file.
 pub(crate) fn file(path: &Path) -> Result<RecordingStream, ViewError> {
     let failed = |error: rerun::RecordingStreamError| ViewError::Save {
         path: path.to_owned(),
@@ -74,12 +80,14 @@ pub(crate) fn file(path: &Path) -> Result<RecordingStream, ViewError> {
     builder().save(path).map_err(failed)
 }
 
-/// A viewer in another process, which must never block the bus.
+/// Connects to a viewer in another process, through a queue so that it never blocks the bus.
 fn connect(url: &str, options: &ViewOptions, notice: String) -> Result<Sink, ViewError> {
-    let wrong = |detail: String| ViewError::Url { url: url.to_owned(), detail };
-    let uri: ProxyUri = url.parse().map_err(|error: re_uri::Error| wrong(error.to_string()))?;
+    let uri = url
+        .parse::<ProxyUri>()
+        .map_err(|error| ViewError::Url { url: url.to_owned(), detail: error.to_string() })?;
     let limit = usize::try_from(options.memory_mib << 20).unwrap_or(usize::MAX);
-    let sender = Sender::start(uri, limit)?;
+    let sender = ViewerSender::start(uri, limit)?;
+
     let stream = builder().buffered()?;
     stream.set_sink(Box::new(sender.clone()));
     let mut sink = Sink::new(stream, notice);
@@ -87,31 +95,37 @@ fn connect(url: &str, options: &ViewOptions, notice: String) -> Result<Sink, Vie
     Ok(sink)
 }
 
+/// Starts the native viewer, and connects to it.
 fn spawn(options: &ViewOptions) -> Result<Sink, ViewError> {
     installed_viewer()?;
     let port = if options.port == 0 { free_port("--port", 0)? } else { options.port };
+    let memory_mb = (options.memory_mib * VIEWER_MEMORY_FACTOR).max(MIN_VIEWER_MEMORY_MB);
     let spawn = rerun::SpawnOptions {
         port,
         wait_for_bind: true,
-        memory_limit: format!("{}MB", options.memory_mib.max(256) * 4),
+        memory_limit: format!("{memory_mb}MB"),
         hide_welcome_screen: true,
-        // Its server would listen on every interface otherwise.
+        // The viewer's server would listen on every interface otherwise.
         extra_args: vec!["--bind".into(), "127.0.0.1".into()],
         ..Default::default()
     };
+
     let viewer = rerun::spawn(&spawn).map_err(|error| ViewError::Rerun(error.to_string()))?;
     let url = format!("rerun+http://127.0.0.1:{}/proxy", viewer.port);
     connect(&url, options, "opened the Rerun viewer".into())
 }
 
+/// Starts two servers: one for the data, and one for the page of the web viewer.
 fn web(options: &ViewOptions) -> Result<Sink, ViewError> {
     let port = free_port("--port", options.port)?;
     let web_port = free_port("--web-port", options.web_port)?;
+
     let server = rerun::ServerOptions {
         memory_limit: rerun::MemoryLimit::from_bytes(options.memory_mib << 20),
         ..Default::default()
     };
     let stream = builder().serve_grpc_opts("127.0.0.1", port, server)?;
+
     let page = rerun::serve_web_viewer(rerun::web_viewer::WebViewerConfig {
         bind_ip: "127.0.0.1".into(),
         web_port: web_port.into(),
@@ -119,6 +133,7 @@ fn web(options: &ViewOptions) -> Result<Sink, ViewError> {
         ..Default::default()
     })
     .map_err(|error| ViewError::Rerun(error.to_string()))?;
+
     let notice = format!(
         "live view: http://127.0.0.1:{web_port}/?url=rerun%2Bhttp%3A%2F%2F127.0.0.1%3A{port}%2Fproxy"
     );
@@ -127,7 +142,8 @@ fn web(options: &ViewOptions) -> Result<Sink, ViewError> {
     Ok(sink)
 }
 
-/// Finds out early that a port is taken: Rerun's servers bind in a thread and only log it.
+/// Checks that `port` is free, or picks a free one for 0. Rerun's servers bind in a thread, and
+/// would only log a port that is taken. `option` is the flag that the error names.
 fn free_port(option: &'static str, port: u16) -> Result<u16, ViewError> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .and_then(|listener| listener.local_addr())
@@ -153,12 +169,12 @@ pub fn installed_viewer() -> Result<String, ViewError> {
 
 /// Whether a viewer that prints `version_line` is of the minor release of `ours`.
 pub fn speaks(version_line: &str, ours: &str) -> bool {
-    let minor = |version: &str| {
-        let mut parts = version.split('.').map(str::to_owned);
-        Some((parts.next()?, parts.next()?))
-    };
-    version_line
-        .split_whitespace()
-        .find(|word| word.starts_with(|c: char| c.is_ascii_digit()))
-        .is_some_and(|word| minor(word) == minor(ours))
+    let mut words = version_line.split_whitespace();
+    let version = words.find(|word| word.starts_with(|c: char| c.is_ascii_digit()));
+    version.is_some_and(|version| major_and_minor(version) == major_and_minor(ours))
+}
+
+fn major_and_minor(version: &str) -> Option<(&str, &str)> {
+    let mut parts = version.split('.');
+    Some((parts.next()?, parts.next()?))
 }

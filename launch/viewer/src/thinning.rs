@@ -5,32 +5,33 @@ use crate::robot::VideoFrame;
 /// Decides which large samples of one topic and robot are shown.
 pub struct Thinning {
     /// The time from which the next sample is shown.
-    due: i64,
+    next_due: i64,
     /// Whether the last key frame of a video was skipped.
     skips_video: bool,
 }
 
 impl Default for Thinning {
     fn default() -> Self {
-        Self { due: i64::MIN, skips_video: false }
+        Self { next_due: i64::MIN, skips_video: false }
     }
 }
 
 impl Thinning {
-    /// Whether a sample is shown. If so, it delays the next one by `pause` ns.
+    /// Decides whether a sample is shown. If so, it delays the next one by `pause` ns.
     ///
     /// A video cannot be decoded past a missing frame, so it is shown or skipped from one key frame
     /// to the next.
-    pub fn shows(&mut self, time: i64, pause: i64, frame: Option<VideoFrame>) -> bool {
+    pub fn admit(&mut self, time: i64, pause: i64, frame: Option<VideoFrame>) -> bool {
         if frame == Some(VideoFrame::Delta) {
             if !self.skips_video {
-                self.due = self.due.saturating_add(pause);
+                self.next_due = self.next_due.saturating_add(pause);
             }
             return !self.skips_video;
         }
-        let is_due = time >= self.due;
+
+        let is_due = time >= self.next_due;
         if is_due {
-            self.due = time.saturating_add(pause);
+            self.next_due = time.saturating_add(pause);
         }
         self.skips_video = !is_due;
         is_due
@@ -44,7 +45,7 @@ mod tests {
     /// The times that are shown of twelve samples, if a third of them fit.
     fn shown(frame_at: fn(i64) -> Option<VideoFrame>) -> Vec<i64> {
         let mut thinning = Thinning::default();
-        (0..12).filter(|time| thinning.shows(*time, 3, frame_at(*time))).collect()
+        (0..12).filter(|time| thinning.admit(*time, 3, frame_at(*time))).collect()
     }
 
     #[test]

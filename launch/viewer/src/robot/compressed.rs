@@ -1,10 +1,11 @@
-//! Compressed pictures: JPEG, PNG, depth and video. Rerun's viewer decodes them.
+//! Passes the compressed pictures of ROS 2 on to Rerun's viewer, which decodes them: JPEG, PNG,
+//! depth images and video.
 
 use rerun::components::VideoCodec;
 use rerun::{EncodedImage, VideoStream};
 use tidewire_idl::Value;
 
-use super::fields::{Fields, frame_name};
+use super::fields::{MessageFields, frame_name};
 use super::{Canvas, depth, image};
 
 /// The types whose messages [`draw`] takes.
@@ -26,6 +27,7 @@ pub enum VideoFrame {
     Delta,
 }
 
+/// Returns `None` if the message lacks something, or if its format is unknown.
 pub(super) fn draw(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
     let data = message.bytes("data")?;
     let format = format_of(message)?;
@@ -36,6 +38,7 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
     } else {
         canvas.log(&depth::archetype(&format, data)?);
     }
+
     // Foxglove's messages have no header.
     let frame = message.frame().or_else(|| message.text("frame_id").map(frame_name))?;
     image::place(canvas, frame);

@@ -1,4 +1,5 @@
-//! The depth images of `compressed_depth_image_transport`.
+//! Converts the depth images of ROS 2's `compressed_depth_image_transport` to a form that Rerun's
+//! viewer decodes. They are compressed as PNG, or as RVL, a run-length code for depth:
 //!
 //! ```text
 //! | format: i32 | a: f32 | b: f32 | a PNG file, or: width: u32, height: u32, RVL words |

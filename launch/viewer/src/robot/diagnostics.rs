@@ -1,38 +1,35 @@
-//! Diagnostics: a lane of levels for each component, a log line for each change, and plots of its
-//! numbers.
+//! Draws the diagnostics of ROS 2. Each component that reports a *status* gets a timeline of its
+//! levels, a log line for each change, and a plot of its numbers.
+//!
+//! A function returns `None` if the message lacks something.
 
 use rerun::{EntityPath, StateChange, StateConfiguration, TextDocument, TextLog, TextLogLevel};
 use tidewire_idl::Value;
 
-use super::fields::{Fields, finite_number};
+use super::fields::{MessageFields, finite_number};
 use super::{Canvas, child};
 
 /// How a value of `DiagnosticStatus.level` is shown.
-struct Level {
+struct StatusLevel {
     name: &'static str,
     log_level: &'static str,
     rgb: [u8; 3],
 }
 
 /// The index is the value in the message.
-const LEVELS: [Level; 4] = [
-    Level { name: "OK", log_level: TextLogLevel::INFO, rgb: [67, 160, 71] },
-    Level { name: "WARN", log_level: TextLogLevel::WARN, rgb: [240, 170, 30] },
-    Level { name: "ERROR", log_level: TextLogLevel::ERROR, rgb: [220, 60, 50] },
-    Level { name: "STALE", log_level: TextLogLevel::WARN, rgb: [130, 130, 130] },
+const LEVELS: [StatusLevel; 4] = [
+    StatusLevel { name: "OK", log_level: TextLogLevel::INFO, rgb: [67, 160, 71] },
+    StatusLevel { name: "WARN", log_level: TextLogLevel::WARN, rgb: [240, 170, 30] },
+    StatusLevel { name: "ERROR", log_level: TextLogLevel::ERROR, rgb: [220, 60, 50] },
+    StatusLevel { name: "STALE", log_level: TextLogLevel::WARN, rgb: [130, 130, 130] },
 ];
 
-/// A status that cannot be shown does not prevent the others.
-pub(super) fn many(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
-    let mut outcome = Some(());
-    for status in message.list("status")? {
-        outcome = one(canvas, status).and(outcome);
-    }
-    outcome
+pub(super) fn draw_array(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
+    canvas.draw_each(message.list("status")?, draw_status)
 }
 
-pub(super) fn one(canvas: &mut Canvas<'_>, status: &Value) -> Option<()> {
-    let level = LEVELS.get(status.size("level")?)?;
+pub(super) fn draw_status(canvas: &mut Canvas<'_>, status: &Value) -> Option<()> {
+    let level = LEVELS.get(status.unsigned("level")?)?;
     let name = status.text("name")?;
     let path = entity(&canvas.topic.path, status.text("hardware_id")?, name);
     let summary = format!("[{name}] {}: {}", level.name, status.text("message")?);

@@ -1,16 +1,20 @@
-//! The members of a decoded message, by their paths.
+//! Typed access to the members of a decoded ROS 2 message, by paths such as `pose.position`.
+//!
+//! The empty path is the value itself. Each accessor returns `None` if the member is missing or has
+//! another type, since a message follows whatever definition its writer has.
 
 use rerun::Quaternion;
 use tidewire_idl::Value;
 
-pub trait Fields {
+pub trait MessageFields {
     fn number(&self, path: &str) -> Option<f64>;
-    fn size(&self, path: &str) -> Option<usize>;
+    /// Reads an integer that is not negative: a length, an offset or a constant.
+    fn unsigned(&self, path: &str) -> Option<usize>;
     fn text(&self, path: &str) -> Option<&str>;
     fn list(&self, path: &str) -> Option<&[Value]>;
     fn bytes(&self, path: &str) -> Option<&[u8]>;
 
-    /// The frame of its header.
+    /// Returns the coordinate frame that the message's header names.
     fn frame(&self) -> Option<&str> {
         self.text("header.frame_id").map(frame_name)
     }
@@ -18,11 +22,11 @@ pub trait Fields {
     /// A point or vector.
     fn xyz(&self, path: &str) -> Option<[f32; 3]>;
 
-    /// A quaternion. One of zeros, as a message has it by default, is no rotation.
+    /// Reads a quaternion. All zeros, which a message has by default, count as no rotation.
     fn rotation(&self, path: &str) -> Option<Quaternion>;
 }
 
-/// tf2 ignores a slash in front.
+/// Normalises the name of a coordinate frame: tf2 ignores a slash in front.
 pub fn frame_name(text: &str) -> &str {
     text.trim_start_matches('/')
 }
@@ -31,12 +35,12 @@ pub fn finite_number(text: &str) -> Option<f64> {
     text.parse().ok().filter(|number: &f64| number.is_finite())
 }
 
-impl Fields for Value {
+impl MessageFields for Value {
     fn number(&self, path: &str) -> Option<f64> {
         self.get(path)?.as_f64()
     }
 
-    fn size(&self, path: &str) -> Option<usize> {
+    fn unsigned(&self, path: &str) -> Option<usize> {
         self.get(path)?.as_i64()?.try_into().ok()
     }
 
@@ -53,12 +57,15 @@ impl Fields for Value {
     }
 
     fn xyz(&self, path: &str) -> Option<[f32; 3]> {
-        let own = self.get(path)?;
-        Some([own.number("x")?, own.number("y")?, own.number("z")?].map(|it| it as f32))
+        let vector = self.get(path)?;
+        Some(
+            [vector.number("x")?, vector.number("y")?, vector.number("z")?].map(|part| part as f32),
+        )
     }
 
     fn rotation(&self, path: &str) -> Option<Quaternion> {
-        let ([x, y, z], w) = (self.xyz(path)?, self.get(path)?.number("w")? as f32);
+        let [x, y, z] = self.xyz(path)?;
+        let w = self.get(path)?.number("w")? as f32;
         Some(if [x, y, z, w] == [0.0; 4] {
             Quaternion::IDENTITY
         } else {

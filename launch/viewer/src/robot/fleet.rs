@@ -1,4 +1,7 @@
-//! Keeps the robots of a fleet apart, whose topics and frames have equal names.
+//! Keeps the robots of a fleet apart, whose topics and coordinate frames have equal names.
+//!
+//! Each robot is a site of its own, from which a bridge brings samples to the site that is shown.
+//! The name of a robot is that of its site, and comes before its entities and its frames in Rerun.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +10,7 @@ use tidewire_bus::origin::Origin;
 use tidewire_idl::{Sample, TypeHandle};
 use tidewire_store::TopicSummary;
 
-use super::{Robot, RobotName, Skeletons, VideoFrame};
+use super::{RobotName, RobotTopic, Skeletons, VideoFrame};
 use crate::ViewError;
 use crate::scene::Scene;
 
@@ -15,19 +18,19 @@ use crate::scene::Scene;
 pub const LOCAL_ROBOT: &str = "";
 
 /// Renders one ROS 2 topic, separately for each site that its samples come from.
-pub struct Fleet {
-    local: Robot,
-    /// By the site that a bridge has brought them from.
-    remote: BTreeMap<String, Robot>,
+pub struct FleetTopic {
+    local: RobotTopic,
+    /// The bridged robots by their names. Each is added with its first sample.
+    remote: BTreeMap<String, RobotTopic>,
     topic: String,
     ty: TypeHandle,
 }
 
-impl Fleet {
+impl FleetTopic {
     /// Returns `None` for a type that is shown as curves.
     pub fn new(site: &str, topic: &str, ty: &TypeHandle) -> Option<Self> {
         let name = RobotName { site: site.to_owned(), robot: LOCAL_ROBOT.to_owned() };
-        let local = Robot::new(name, topic, ty)?;
+        let local = RobotTopic::new(name, topic, ty)?;
         Some(Self { local, remote: BTreeMap::new(), topic: topic.to_owned(), ty: ty.clone() })
     }
 
@@ -51,10 +54,13 @@ impl Fleet {
         if let Some(known) = self.remote.get_mut(robot) {
             return known.show(sample, skeleton, out);
         }
+
         let name = RobotName { site: self.local.name.site.clone(), robot: robot.to_owned() };
-        let Some(mut new) = Robot::new(name, &self.topic, &self.ty) else { return Ok(false) };
-        new.frame_prefix = format!("{}{robot}/", self.local.frame_prefix);
-        self.remote.entry(robot.to_owned()).or_insert(new).show(sample, skeleton, out)
+        let Some(mut added) = RobotTopic::new(name, &self.topic, &self.ty) else {
+            return Ok(false);
+        };
+        added.frame_prefix = format!("{}{robot}/", self.local.frame_prefix);
+        self.remote.entry(robot.to_owned()).or_insert(added).show(sample, skeleton, out)
     }
 
     /// Returns `None` if the sample is no frame of a video.
@@ -64,12 +70,14 @@ impl Fleet {
 
     /// The data sent so far, as a number of curve points.
     pub fn sent(&self) -> usize {
-        self.local.sent() + self.remote.values().map(Robot::sent).sum::<usize>()
+        self.local.sent() + self.remote.values().map(RobotTopic::sent).sum::<usize>()
     }
 
     pub fn lay_out(&mut self, scene: &mut Scene) {
         self.local.lay_out(scene);
-        self.remote.values_mut().for_each(|robot| robot.lay_out(scene));
+        for robot in self.remote.values_mut() {
+            robot.lay_out(scene);
+        }
     }
 }
 
@@ -79,7 +87,8 @@ pub fn robot_of_point(point: &str) -> &str {
     point.split_once('/').map_or(point, |(site, _)| site)
 }
 
-/// Whether the ROS 2 topics of a recording have come over a bridge.
+/// Whether the ROS 2 topics of a recording have come over a bridge: a writer's offered QoS names a
+/// site of origin, or the collection points begin with several sites.
 ///
 /// A recording keeps one offer for writers with like QoS, so offers cannot name each writer's site.
 /// A point alone proves nothing either: a launch file calls a local node `site/name` too.

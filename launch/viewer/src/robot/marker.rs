@@ -1,13 +1,16 @@
-//! Markers, as RViz draws them. Meshes from files and lifetimes are not shown.
+//! Draws the markers of ROS 2 as RViz does. Meshes from files and lifetimes are not supported.
+//!
+//! A marker is a shape that a node adds, replaces or deletes by its namespace and id. Each is an
+//! entity below its topic. A function returns `None` if the marker cannot be drawn.
 
 use rerun::{
-    Arrows3D, AsComponents, Boxes3D, Clear, Color, Cylinders3D, Ellipsoids3D, FillMode,
+    Arrows3D, AsComponents, Boxes3D, Clear, Color, Cylinders3D, Ellipsoids3D, EntityPath, FillMode,
     LineStrips3D, Mesh3D, Points3D,
 };
 use tidewire_idl::Value;
 
-use super::fields::Fields;
-use super::geometry::instances;
+use super::fields::MessageFields;
+use super::geometry::instance_poses;
 use super::{Canvas, child};
 
 // The values of `action`.
@@ -27,86 +30,108 @@ const POINTS: usize = 8;
 const TEXT: usize = 9;
 const TRIANGLE_LIST: usize = 11;
 
-/// A marker that cannot be drawn does not prevent the others.
-pub(super) fn many(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
-    let failed = message.list("markers")?.iter().filter(|marker| one(canvas, marker).is_none());
-    (failed.count() == 0).then_some(())
+pub(super) fn draw_array(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
+    canvas.draw_each(message.list("markers")?, draw_marker)
 }
 
-pub(super) fn one(canvas: &mut Canvas<'_>, marker: &Value) -> Option<()> {
-    let namespace = Some(marker.text("ns")?).filter(|name| !name.is_empty());
-    let path = namespace.map_or(canvas.topic.path.clone(), |name| child(&canvas.topic.path, name));
-    let path = child(&path, &marker.get("id")?.as_i64()?.to_string());
-    let deleted: Vec<_> = match marker.size("action")? {
-        DELETE => canvas.topic.markers.take(&path).into_iter().collect(),
-        DELETE_ALL => std::mem::take(&mut canvas.topic.markers).into_iter().collect(),
+pub(super) fn draw_marker(canvas: &mut Canvas<'_>, marker: &Value) -> Option<()> {
+    let path = entity(&canvas.topic.path, marker)?;
+    match marker.unsigned("action")? {
+        DELETE => {
+            let was_shown = canvas.topic.markers.remove(&path);
+            if was_shown {
+                canvas.log_at(&path, &Clear::flat());
+            }
+        }
+        DELETE_ALL => {
+            for shown in std::mem::take(&mut canvas.topic.markers) {
+                canvas.log_at(&shown, &Clear::flat());
+            }
+        }
         _ => {
             canvas.log_at(&path, &*shape(marker)?);
-            canvas.log_at(&path, &instances(std::slice::from_ref(marker.get("pose")?))?);
+            canvas.log_at(&path, &instance_poses(std::slice::from_ref(marker.get("pose")?))?);
             canvas.topic.markers.insert(path.clone());
-            return canvas.place_at(&path, marker);
+            canvas.place_at(&path, marker)?;
         }
-    };
-    deleted.iter().for_each(|path| canvas.log_at(path, &Clear::flat()));
+    }
     Some(())
 }
 
-fn color(value: &Value) -> Option<Color> {
-    let part = |name| value.number(name).map(|it| (it * 255.0).round() as u8);
-    Some(Color::from_unmultiplied_rgba(part("r")?, part("g")?, part("b")?, part("a")?))
+fn entity(topic: &EntityPath, marker: &Value) -> Option<EntityPath> {
+    let namespace = marker.text("ns")?;
+    let id = marker.get("id")?.as_i64()?;
+    let parent = if namespace.is_empty() { topic.clone() } else { child(topic, namespace) };
+    Some(child(&parent, &id.to_string()))
 }
 
+fn read_color(value: &Value) -> Option<Color> {
+    let channel = |name| value.number(name).map(|fraction| (fraction * 255.0).round() as u8);
+    Some(Color::from_unmultiplied_rgba(channel("r")?, channel("g")?, channel("b")?, channel("a")?))
+}
+
+/// Builds the shape in the marker's own frame. What `scale` means depends on the marker's type.
 fn shape(marker: &Value) -> Option<Box<dyn AsComponents>> {
-    let (scale @ [x, y, z], own) = (marker.xyz("scale")?, color(marker.get("color")?)?);
+    let scale = marker.xyz("scale")?;
+    let [x, y, z] = scale;
+    let half_sizes = scale.map(|size| size / 2.0);
+    let radius = x / 2.0;
+
+    let color = read_color(marker.get("color")?)?;
     let points: Vec<[f32; 3]> =
-        marker.list("points")?.iter().map(|it| it.xyz("")).collect::<Option<_>>()?;
-    let mut colors: Vec<Color> = marker.list("colors")?.iter().map(color).collect::<Option<_>>()?;
-    colors.resize(points.len().max(1), own);
-    let (half, solid) = (scale.map(|it| it / 2.0), FillMode::Solid);
-    Some(match (marker.size("type")?, &points[..]) {
+        marker.list("points")?.iter().map(|point| point.xyz("")).collect::<Option<_>>()?;
+    let mut point_colors: Vec<Color> =
+        marker.list("colors")?.iter().map(read_color).collect::<Option<_>>()?;
+    // A point without a colour of its own has the marker's. There is always at least one colour.
+    point_colors.resize(points.len().max(1), color);
+
+    let solid = FillMode::Solid;
+    Some(match (marker.unsigned("type")?, &points[..]) {
+        // An arrow either connects two points, or runs along the x axis of its pose.
         (ARROW, [from, to]) => {
-            let vector: [f32; 3] = std::array::from_fn(|at| to[at] - from[at]);
+            let vector: [f32; 3] = std::array::from_fn(|axis| to[axis] - from[axis]);
             Box::new(
                 Arrows3D::from_vectors([vector])
                     .with_origins([*from])
                     .with_radii([x])
-                    .with_colors([own]),
+                    .with_colors([color]),
             )
         }
         (ARROW, _) => {
-            Box::new(Arrows3D::from_vectors([[x, 0.0, 0.0]]).with_radii([y]).with_colors([own]))
+            Box::new(Arrows3D::from_vectors([[x, 0.0, 0.0]]).with_radii([y]).with_colors([color]))
         }
-        (CUBE, _) => {
-            Box::new(Boxes3D::from_half_sizes([half]).with_fill_mode(solid).with_colors([own]))
-        }
-        (SPHERE, _) => {
-            Box::new(Ellipsoids3D::from_half_sizes([half]).with_fill_mode(solid).with_colors([own]))
-        }
-        (CYLINDER, _) => Box::new(
-            Cylinders3D::from_lengths_and_radii([z], [half[0]])
-                .with_fill_mode(solid)
-                .with_colors([own]),
+        (CUBE, _) => Box::new(
+            Boxes3D::from_half_sizes([half_sizes]).with_fill_mode(solid).with_colors([color]),
         ),
-        (LINE_STRIP, _) => {
-            Box::new(LineStrips3D::new([points]).with_radii([half[0]]).with_colors([colors[0]]))
-        }
+        (SPHERE, _) => Box::new(
+            Ellipsoids3D::from_half_sizes([half_sizes]).with_fill_mode(solid).with_colors([color]),
+        ),
+        (CYLINDER, _) => Box::new(
+            Cylinders3D::from_lengths_and_radii([z], [radius])
+                .with_fill_mode(solid)
+                .with_colors([color]),
+        ),
+        (LINE_STRIP, _) => Box::new(
+            LineStrips3D::new([points]).with_radii([radius]).with_colors([point_colors[0]]),
+        ),
         (LINE_LIST, _) => {
             let lines = LineStrips3D::new(points.chunks_exact(2).map(<[_]>::to_vec));
-            Box::new(lines.with_radii([half[0]]).with_colors(colors.into_iter().step_by(2)))
+            Box::new(lines.with_radii([radius]).with_colors(point_colors.into_iter().step_by(2)))
         }
         (CUBE_LIST, _) => {
-            let boxes = Boxes3D::from_centers_and_half_sizes(&points, vec![half; points.len()]);
-            Box::new(boxes.with_fill_mode(solid).with_colors(colors))
+            let boxes =
+                Boxes3D::from_centers_and_half_sizes(&points, vec![half_sizes; points.len()]);
+            Box::new(boxes.with_fill_mode(solid).with_colors(point_colors))
         }
         (SPHERE_LIST | POINTS, _) => {
-            Box::new(Points3D::new(points).with_radii([half[0]]).with_colors(colors))
+            Box::new(Points3D::new(points).with_radii([radius]).with_colors(point_colors))
         }
         (TEXT, _) => Box::new(
-            Points3D::new([[0.0; 3]]).with_labels([marker.text("text")?]).with_colors([own]),
+            Points3D::new([[0.0; 3]]).with_labels([marker.text("text")?]).with_colors([color]),
         ),
         (TRIANGLE_LIST, _) => {
             let scaled = points.iter().map(|point| [point[0] * x, point[1] * y, point[2] * z]);
-            Box::new(Mesh3D::new(scaled).with_vertex_colors(colors))
+            Box::new(Mesh3D::new(scaled).with_vertex_colors(point_colors))
         }
         _ => return None,
     })

@@ -1,8 +1,12 @@
 //! Renders ROS 2 messages as images, point clouds, frames, models, maps, markers and log lines.
 //!
-//! Archetypes and the names of frames are those of Rerun's own MCAP importer, so that layouts made for it fit
-//! (`docs/decisions/0022-ros-in-rerun.md`).
+//! A [`RobotTopic`] decodes the samples of one topic of one robot, and calls the function that
+//! draws their type on a [`Canvas`]. A *frame* is a coordinate frame, unless it is that of a video.
+//!
+//! Archetypes and the names of frames are those of Rerun's own MCAP importer, so that layouts made
+//! for it fit (`docs/decisions/0022-ros-in-rerun.md`).
 
+mod canvas;
 mod cloud;
 mod compressed;
 mod depth;
@@ -14,61 +18,59 @@ mod image;
 mod layout;
 mod marker;
 mod model;
+mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rerun::{
-    AsComponents, CoordinateFrame, EntityPath, GeoPoints, RecordingStream, Scalars, TextLog,
-    TextLogLevel,
-};
+use rerun::{EntityPath, RecordingStream};
 use tidewire_bus::origin::out_of_namespace;
 use tidewire_idl::{Codec, Sample, TypeHandle, Value};
 use tidewire_qos::names::{ros_topic, ros_type};
 
 use crate::ViewError;
 use crate::scene::{Scene, TIMELINE};
+use canvas::Canvas;
 pub use compressed::VideoFrame;
-use fields::Fields;
-pub use fleet::{Fleet, LOCAL_ROBOT, is_fleet, robot_of_point};
-pub use layout::Layout;
+pub use fleet::{FleetTopic, LOCAL_ROBOT, is_fleet, robot_of_point};
+pub use layout::RobotLayout;
 pub use model::Skeletons;
 use model::{ShownModel, Skeleton};
 
-/// Bytes of a message that count as one point of a curve.
+/// The size of a view is counted in points of curves. This many bytes of a message count as one.
 const POINT_BYTES: usize = 50;
 
-/// `None` if the message lacks something, or contradicts itself.
-type Draw = fn(&mut Canvas<'_>, &Value) -> Option<()>;
+/// Draws a message. Returns `None` if it lacks something, or contradicts itself.
+type DrawFn = fn(&mut Canvas<'_>, &Value) -> Option<()>;
 
 /// How a type is drawn, by its name in ROS 2.
-fn draw_of(type_name: &str, topic: &str) -> Option<Draw> {
+fn draw_function(type_name: &str, topic: &str) -> Option<DrawFn> {
     Some(match type_name {
         name if compressed::TYPES.contains(&name) => compressed::draw,
-        "std_msgs/msg/String" if topic.ends_with("robot_description") => model::description,
-        "sensor_msgs/msg/Image" => image::raw,
-        "sensor_msgs/msg/CameraInfo" => image::camera,
-        "nav_msgs/msg/OccupancyGrid" => image::grid,
-        "sensor_msgs/msg/PointCloud2" => cloud::points,
-        "sensor_msgs/msg/LaserScan" => cloud::scan,
-        "tf2_msgs/msg/TFMessage" => geometry::transforms,
+        "std_msgs/msg/String" if topic.ends_with("robot_description") => model::draw_description,
+        "sensor_msgs/msg/Image" => image::draw_image,
+        "sensor_msgs/msg/CameraInfo" => image::draw_camera,
+        "nav_msgs/msg/OccupancyGrid" => image::draw_grid,
+        "sensor_msgs/msg/PointCloud2" => cloud::draw_cloud,
+        "sensor_msgs/msg/LaserScan" => cloud::draw_scan,
+        "tf2_msgs/msg/TFMessage" => geometry::draw_transforms,
         "geometry_msgs/msg/PoseStamped" => {
-            |canvas, message| geometry::poses(canvas, message, "pose")
+            |canvas, message| geometry::draw_poses(canvas, message, "pose")
         }
         "geometry_msgs/msg/PoseArray" => {
-            |canvas, message| geometry::poses(canvas, message, "poses")
+            |canvas, message| geometry::draw_poses(canvas, message, "poses")
         }
         "geometry_msgs/msg/PoseWithCovarianceStamped" => {
-            |canvas, message| geometry::poses(canvas, message, "pose.pose")
+            |canvas, message| geometry::draw_poses(canvas, message, "pose.pose")
         }
-        "nav_msgs/msg/Odometry" => geometry::odometry,
-        "nav_msgs/msg/Path" => geometry::path,
-        "visualization_msgs/msg/Marker" => marker::one,
-        "visualization_msgs/msg/MarkerArray" => marker::many,
-        "sensor_msgs/msg/NavSatFix" => fix,
-        "sensor_msgs/msg/JointState" => joints,
-        "rcl_interfaces/msg/Log" => log_line,
-        "diagnostic_msgs/msg/DiagnosticArray" => diagnostics::many,
-        "diagnostic_msgs/msg/DiagnosticStatus" => diagnostics::one,
+        "nav_msgs/msg/Odometry" => geometry::draw_odometry,
+        "nav_msgs/msg/Path" => geometry::draw_path,
+        "visualization_msgs/msg/Marker" => marker::draw_marker,
+        "visualization_msgs/msg/MarkerArray" => marker::draw_array,
+        "sensor_msgs/msg/NavSatFix" => status::draw_position,
+        "sensor_msgs/msg/JointState" => status::draw_joints,
+        "rcl_interfaces/msg/Log" => status::draw_log_line,
+        "diagnostic_msgs/msg/DiagnosticArray" => diagnostics::draw_array,
+        "diagnostic_msgs/msg/DiagnosticStatus" => diagnostics::draw_status,
         _ => return None,
     })
 }
@@ -95,58 +97,51 @@ impl RobotName {
 }
 
 /// Renders one ROS 2 topic of one robot.
-struct Robot {
+struct RobotTopic {
     name: RobotName,
+    /// The entity of the topic.
     path: EntityPath,
-    /// Comes before the name of each frame. It is empty if there can be only one robot.
+    /// This comes before the name of each frame. It is empty if there can be only one robot.
     frame_prefix: String,
+    /// The topic's data holds at all times, as that of `/tf_static` does.
     is_static: bool,
     may_be_video: bool,
     codec: Codec,
-    draw: Draw,
+    draw: DrawFn,
     /// Layout changes that the scene has not received yet.
-    layout: Layout,
+    layout: RobotLayout,
     /// The markers that are shown.
     markers: BTreeSet<EntityPath>,
     /// The level and message that each diagnostic status had last.
     summaries: BTreeMap<EntityPath, String>,
     model: ShownModel,
-    bytes: usize,
+    bytes_shown: usize,
 }
 
-/// Where one message is drawn.
-struct Canvas<'a> {
-    topic: &'a mut Robot,
-    skeleton: &'a mut Skeleton,
-    out: &'a RecordingStream,
-    /// Rerun's first error.
-    result: Result<(), ViewError>,
-}
-
-impl Robot {
-    /// `None` for a type that is shown as curves.
+impl RobotTopic {
+    /// Returns `None` for a type that is shown as curves.
     fn new(name: RobotName, topic: &str, ty: &TypeHandle) -> Option<Self> {
         // The path names a bridged robot already, so its namespace is not repeated.
         let is_local = name.robot == LOCAL_ROBOT;
-        let short = if is_local { None } else { out_of_namespace(&name.robot, topic) };
-        let topic = short.as_deref().unwrap_or(topic);
-        let parts = ros_topic(topic).unwrap_or(topic).split('/');
+        let without_namespace = if is_local { None } else { out_of_namespace(&name.robot, topic) };
+        let topic = without_namespace.as_deref().unwrap_or(topic);
+        let parts = ros_topic(topic).unwrap_or(topic).split('/').filter(|part| !part.is_empty());
+        let path = parts.fold(name.path(), |path, part| child(&path, part));
+
         let type_name = ros_type(&ty.name)?;
         Some(Self {
-            draw: draw_of(&type_name, topic)?,
+            draw: draw_function(&type_name, topic)?,
             codec: Codec::new(ty).ok()?,
-            path: parts
-                .filter(|part| !part.is_empty())
-                .fold(name.path(), |path, part| child(&path, part)),
+            path,
             name,
             frame_prefix: String::new(),
             is_static: topic.ends_with("tf_static"),
             may_be_video: compressed::TYPES.contains(&type_name.as_str()),
-            layout: Layout::default(),
+            layout: RobotLayout::default(),
             markers: BTreeSet::new(),
             summaries: BTreeMap::new(),
             model: ShownModel::default(),
-            bytes: 0,
+            bytes_shown: 0,
         })
     }
 
@@ -157,14 +152,17 @@ impl Robot {
         skeleton: &mut Skeleton,
         out: &RecordingStream,
     ) -> Result<bool, ViewError> {
-        let (Ok(message), draw) = (self.codec.decode(&sample.payload), self.draw) else {
+        let Ok(message) = self.codec.decode(&sample.payload) else {
             return Ok(false);
         };
-        self.bytes += sample.payload.len();
+        self.bytes_shown += sample.payload.len();
         out.set_timestamp_nanos_since_epoch(TIMELINE, sample.info.source_time);
+
+        let draw = self.draw;
         let mut canvas = Canvas { topic: self, skeleton, out, result: Ok(()) };
         let drawn = draw(&mut canvas, &message);
-        canvas.result.map(|()| drawn.is_some())
+        canvas.result?;
+        Ok(drawn.is_some())
     }
 
     fn video_frame(&self, sample: &Sample) -> Option<VideoFrame> {
@@ -176,7 +174,7 @@ impl Robot {
 
     /// The data sent so far, as a number of curve points.
     fn sent(&self) -> usize {
-        self.bytes / POINT_BYTES
+        self.bytes_shown / POINT_BYTES
     }
 
     fn lay_out(&mut self, scene: &mut Scene) {
@@ -187,92 +185,4 @@ impl Robot {
 /// Appends `name` as a single part of an entity path, whatever it contains.
 fn child(path: &EntityPath, name: &str) -> EntityPath {
     path.join(&EntityPath::from_single_string(name))
-}
-
-impl Canvas<'_> {
-    fn write(&mut self, path: &EntityPath, is_static: bool, what: &dyn AsComponents) {
-        if self.result.is_ok() {
-            self.result =
-                self.out.log_with_static(path.clone(), is_static, what).map_err(Into::into);
-        }
-    }
-
-    fn log_at(&mut self, path: &EntityPath, what: &dyn AsComponents) {
-        self.write(path, self.topic.is_static, what);
-    }
-
-    fn log_static_at(&mut self, path: &EntityPath, what: &dyn AsComponents) {
-        self.write(path, true, what);
-    }
-
-    fn log(&mut self, what: &dyn AsComponents) {
-        self.log_at(&self.topic.path.clone(), what);
-    }
-
-    /// What Rerun calls a frame of this robot.
-    fn frame(&self, name: &str) -> String {
-        format!("{}{name}", self.topic.frame_prefix)
-    }
-
-    /// Puts an entity into the 3D view, in the frame of a message's header.
-    fn place_at(&mut self, path: &EntityPath, message: &Value) -> Option<()> {
-        let frame = self.frame(message.frame()?);
-        self.topic.layout.add_shape(&self.topic.path, &frame);
-        self.log_at(path, &CoordinateFrame::new(frame.as_str()));
-        Some(())
-    }
-
-    fn place(&mut self, message: &Value) -> Option<()> {
-        self.place_at(&self.topic.path.clone(), message)
-    }
-
-    /// One value of a curve in a plot.
-    fn plot(&mut self, plot: &str, curve: &str, value: f64) {
-        self.plot_at(&child(&self.topic.path, plot), curve, value);
-    }
-
-    fn plot_at(&mut self, plot: &EntityPath, curve: &str, value: f64) {
-        self.log_at(&child(plot, curve), &Scalars::single(value));
-        self.topic.layout.plots.insert(plot.clone());
-    }
-}
-
-fn fix(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
-    let place = (message.number("latitude")?, message.number("longitude")?);
-    let has_fix = match message.number("status.status")? {
-        // STATUS_UNKNOWN is the default since Jazzy, so a driver that sets only the position sends it.
-        -2.0 => place != (0.0, 0.0),
-        status => status >= 0.0,
-    };
-    if has_fix && place.0.is_finite() && place.1.is_finite() {
-        canvas
-            .log(&GeoPoints::from_lat_lon([place]).with_radii([rerun::Radius::new_ui_points(6.0)]));
-        canvas.topic.layout.fixes.insert(canvas.topic.path.clone());
-    }
-    Some(())
-}
-
-fn joints(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
-    for quantity in ["position", "velocity", "effort"] {
-        for (name, value) in message.list("name")?.iter().zip(message.list(quantity)?) {
-            canvas.plot(quantity, name.as_str()?, value.as_f64()?);
-        }
-    }
-    model::move_joints(canvas, message)
-}
-
-fn log_line(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
-    let level = match message.get("level")?.as_i64()? {
-        ..20 => TextLogLevel::DEBUG,
-        20..30 => TextLogLevel::INFO,
-        30..40 => TextLogLevel::WARN,
-        40..50 => TextLogLevel::ERROR,
-        _ => TextLogLevel::CRITICAL,
-    };
-    canvas.log(
-        &TextLog::new(format!("[{}] {}", message.text("name")?, message.text("msg")?))
-            .with_level(level),
-    );
-    canvas.topic.layout.has_log = true;
-    Some(())
 }

@@ -40,16 +40,17 @@ pub(super) struct Mesh {
 }
 
 /// Reads the meshes of one description.
-pub(super) struct Meshes {
+pub(super) struct MeshReader {
     /// The sourced installations, overlays first.
     prefixes: Vec<PathBuf>,
     bytes_read: usize,
 }
 
-impl Meshes {
+impl MeshReader {
     pub fn of_environment() -> Self {
         let variable = std::env::var_os("AMENT_PREFIX_PATH").unwrap_or_default();
-        let prefixes = std::env::split_paths(&variable).filter(|it| !it.as_os_str().is_empty());
+        let prefixes =
+            std::env::split_paths(&variable).filter(|prefix| !prefix.as_os_str().is_empty());
         Self { prefixes: prefixes.collect(), bytes_read: 0 }
     }
 
@@ -62,6 +63,7 @@ impl Meshes {
         let Some(media_type) = media_type(&path) else {
             return Err(MeshError::UnknownFormat(path));
         };
+
         let unreadable = |source| MeshError::Read { path: path.clone(), source };
         let metadata = path.metadata().map_err(unreadable)?;
         if !metadata.is_file() {
@@ -70,6 +72,7 @@ impl Meshes {
         if self.bytes_read as u64 + metadata.len() > (MAX_MIB as u64) << 20 {
             return Err(MeshError::TooLarge(path));
         }
+
         let bytes = std::fs::read(&path).map_err(unreadable)?;
         self.bytes_read += bytes.len();
         Ok(Mesh { bytes, media_type })
@@ -121,8 +124,9 @@ fn below_folder(path: &str) -> Option<PathBuf> {
 
 fn media_type(path: &Path) -> Option<&'static str> {
     let extension = path.extension()?;
-    let format = FORMATS.iter().find(|(known, _)| extension.eq_ignore_ascii_case(known))?;
-    Some(format.1)
+    let (_, media_type) =
+        FORMATS.iter().find(|(known, _)| extension.eq_ignore_ascii_case(known))?;
+    Some(media_type)
 }
 
 #[cfg(test)]
@@ -130,7 +134,7 @@ mod tests {
     use super::*;
 
     /// Installs the package `arm` in an overlay and an underlay. Each file contains its own path.
-    fn installed(root: &Path) -> Meshes {
+    fn installed(root: &Path) -> MeshReader {
         for file in [
             "other/share/arm/meshes/hand.STL",
             "over/share/ament_index/resource_index/packages/arm",
@@ -149,7 +153,7 @@ mod tests {
         let link = root.join("over/share/arm/meshes/wrist.obj");
         std::os::unix::fs::symlink(root.join("source/wrist.obj"), link).unwrap();
         let prefixes = ["other", "over", "under"].map(|prefix| root.join(prefix));
-        Meshes { prefixes: prefixes.into(), bytes_read: 0 }
+        MeshReader { prefixes: prefixes.into(), bytes_read: 0 }
     }
 
     #[test]

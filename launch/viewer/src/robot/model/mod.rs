@@ -1,7 +1,8 @@
-//! The model of a robot: the visuals of its URDF, each in the frame of its link.
+//! Draws the model of a robot from its description, a URDF document on `/robot_description`.
 //!
-//! All of it is static, so that it outlasts a viewer's memory limit and does not stretch the
-//! timeline back to when the robot was started.
+//! A URDF has rigid *links*, connected by joints. Each link has *visuals*, shapes or meshes that
+//! are drawn in its coordinate frame. All of it is logged as static, so that it outlasts a viewer's
+//! memory limit and does not stretch the timeline back to when the robot was started.
 
 mod meshes;
 mod skeleton;
@@ -14,9 +15,9 @@ use rerun::{
 };
 use tidewire_idl::Value;
 
-use super::fields::Fields;
+use super::fields::MessageFields;
 use super::{Canvas, child};
-use meshes::{MeshError, Meshes};
+use meshes::{MeshError, MeshReader};
 pub use skeleton::Skeletons;
 pub(super) use skeleton::{Skeleton, move_joints, tf_entity};
 use urdf::{Geometry, Urdf, Visual};
@@ -31,15 +32,21 @@ pub(super) struct ShownModel {
     visuals: Vec<EntityPath>,
 }
 
-pub(super) fn description(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
+/// Replaces the topic's model, unless the description is unchanged. Returns `None` if it is
+/// invalid.
+pub(super) fn draw_description(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
     let xml = message.text("data")?;
     if !xml.is_empty() && xml == canvas.topic.model.xml {
         return Some(());
     }
     let topic = canvas.topic.path.clone();
-    let urdf = Urdf::parse(xml)
-        .inspect_err(|error| tracing::warn!("the robot of {topic} is not shown: {error}"))
-        .ok()?;
+    let urdf = match Urdf::parse(xml) {
+        Ok(urdf) => urdf,
+        Err(error) => {
+            tracing::warn!("the robot of {topic} is not shown: {error}");
+            return None;
+        }
+    };
 
     for old in std::mem::take(&mut canvas.topic.model.visuals) {
         canvas.log_static_at(&old, &Clear::flat());
@@ -53,7 +60,7 @@ pub(super) fn description(canvas: &mut Canvas<'_>, message: &Value) -> Option<()
 /// A mesh that cannot be read does not prevent the other visuals.
 fn draw_visuals(canvas: &mut Canvas<'_>, visuals: &[Visual]) {
     let topic = canvas.topic.path.clone();
-    let mut meshes = Meshes::of_environment();
+    let mut meshes = MeshReader::of_environment();
     let mut missing = Vec::new();
     for visual in visuals {
         match shape(visual, &mut meshes) {
@@ -61,7 +68,8 @@ fn draw_visuals(canvas: &mut Canvas<'_>, visuals: &[Visual]) {
             Err(error) => missing.push(error),
         }
     }
-    canvas.topic.bytes += meshes.bytes_read();
+
+    canvas.topic.bytes_shown += meshes.bytes_read();
     if let Some(first) = missing.first() {
         let counts = format!("{} of {}", missing.len(), visuals.len());
         tracing::warn!("{counts} visuals of {topic} are not shown: {first}");
@@ -78,6 +86,7 @@ fn draw_visual(canvas: &mut Canvas<'_>, visual: &Visual, shape: &dyn AsComponent
     if let Geometry::Mesh { scale, .. } = visual.geometry {
         pose = pose.with_scales([scale]);
     }
+
     canvas.log_static_at(&path, shape);
     canvas.log_static_at(&path, &pose);
     canvas.log_static_at(&path, &CoordinateFrame::new(frame.as_str()));
@@ -85,7 +94,7 @@ fn draw_visual(canvas: &mut Canvas<'_>, visual: &Visual, shape: &dyn AsComponent
     canvas.topic.model.visuals.push(path);
 }
 
-fn shape(visual: &Visual, meshes: &mut Meshes) -> Result<Box<dyn AsComponents>, MeshError> {
+fn shape(visual: &Visual, meshes: &mut MeshReader) -> Result<Box<dyn AsComponents>, MeshError> {
     let rgba = visual.rgba.unwrap_or(DEFAULT_RGBA);
     let colors = [Color::from(rgba)];
     let solid = FillMode::Solid;

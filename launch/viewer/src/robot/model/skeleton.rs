@@ -1,4 +1,8 @@
-//! Places the links that tf does not place, as `robot_state_publisher` would.
+//! Places the links of a robot's model that tf does not place, as `robot_state_publisher` would.
+//!
+//! Each link has a coordinate frame, which usually gets its transform from *tf*, the topics `/tf`
+//! and `/tf_static`. Until it does, the transform is computed here from the model's joints and the
+//! positions in `JointState` messages.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -6,8 +10,8 @@ use rerun::{EntityPath, Transform3D};
 use tidewire_idl::Value;
 
 use super::urdf::{Joint, Pose};
-use crate::robot::fields::Fields;
-use crate::robot::geometry::Edge;
+use crate::robot::fields::MessageFields;
+use crate::robot::geometry::FrameEdge;
 use crate::robot::{Canvas, child};
 
 /// The skeletons of a site, by the name of their robot.
@@ -23,7 +27,7 @@ impl Skeletons {
 /// What the topics of one robot share: its joints, and who places each frame.
 #[derive(Default)]
 pub(in crate::robot) struct Skeleton {
-    /// By the topic of their description.
+    /// The joints of each model, by the topic of its description.
     joints: BTreeMap<EntityPath, Vec<Joint>>,
     placed_by_tf: HashSet<String>,
     placed_by_model: HashSet<String>,
@@ -32,6 +36,7 @@ pub(in crate::robot) struct Skeleton {
 impl Skeleton {
     /// Leaves a frame to tf from now on. Returns whether the model has placed it before.
     pub fn yield_to_tf(&mut self, frame: &str) -> bool {
+        // This runs for every transform, so the name is copied only when it is new.
         if !self.placed_by_tf.contains(frame) {
             self.placed_by_tf.insert(frame.to_owned());
         }
@@ -66,6 +71,8 @@ pub(in crate::robot) fn move_joints(canvas: &mut Canvas<'_>, message: &Value) ->
     for (name, position) in message.list("name")?.iter().zip(message.list("position")?) {
         positions.insert(name.as_str()?, position.as_f64()?);
     }
+
+    // The poses are collected first, because drawing borrows the whole canvas.
     let mut moved = Vec::new();
     for joint in canvas.skeleton.joints_without_tf() {
         if let Some(pose) = joint.pose(&positions) {
@@ -82,5 +89,5 @@ fn place(canvas: &mut Canvas<'_>, parent: &str, link: &str, pose: Pose, is_stati
     let topic = tf_entity(canvas, is_static);
     let transform =
         Transform3D::from_translation(pose.translation()).with_quaternion(pose.quaternion());
-    Edge { topic, parent, child: link, is_static }.draw(canvas, transform);
+    FrameEdge { topic, parent, child: link, is_static }.draw(canvas, transform);
 }

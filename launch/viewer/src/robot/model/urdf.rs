@@ -1,4 +1,8 @@
-//! Reads the visuals and joints of a URDF.
+//! Reads the visuals and joints of a URDF, the XML format in which ROS describes a robot.
+//!
+//! A robot is a tree of rigid *links*. A *joint* connects a child link to its parent, and its
+//! *position* is an angle or a distance. A *visual* is a shape that is attached to a link. Lengths
+//! are in m and angles in rad. All other elements, such as those for collisions, are ignored.
 
 use std::collections::HashMap;
 
@@ -32,7 +36,7 @@ pub(super) struct Urdf {
 
 pub(super) struct Visual {
     pub link: String,
-    /// Its place among the visuals of its link, whose names are optional.
+    /// The visual's place among the visuals of its link, whose names are optional.
     pub index: usize,
     pub origin: Pose,
     pub geometry: Geometry,
@@ -52,12 +56,12 @@ pub(super) struct Joint {
     pub child: String,
     /// The pose of the child in the parent's frame at position zero.
     pub origin: Pose,
-    motion: Motion,
+    motion: JointMotion,
     mimic: Option<Mimic>,
 }
 
 /// What a position does to a joint. The axes have length 1.
-enum Motion {
+enum JointMotion {
     Turns(DVec3),
     Slides(DVec3),
     /// The joint is fixed, or planar or floating, which one number cannot describe.
@@ -93,16 +97,16 @@ impl Joint {
         let position = self.position(positions).filter(|position| position.is_finite())?;
         let mut pose = self.origin;
         match self.motion {
-            Motion::Turns(axis) => pose.rotation *= DQuat::from_axis_angle(axis, position),
-            Motion::Slides(axis) => pose.position += pose.rotation * axis * position,
-            Motion::Stays => return None,
+            JointMotion::Turns(axis) => pose.rotation *= DQuat::from_axis_angle(axis, position),
+            JointMotion::Slides(axis) => pose.position += pose.rotation * axis * position,
+            JointMotion::Stays => return None,
         }
         Some(pose)
     }
 
     fn position(&self, positions: &HashMap<&str, f64>) -> Option<f64> {
-        if let Some(own) = positions.get(self.name.as_str()) {
-            return Some(*own);
+        if let Some(reported) = positions.get(self.name.as_str()) {
+            return Some(*reported);
         }
         let mimic = self.mimic.as_ref()?;
         Some(positions.get(mimic.joint.as_str())? * mimic.multiplier + mimic.offset)
@@ -123,6 +127,7 @@ impl Urdf {
     }
 }
 
+/// Checks that no link has two parents or is its own ancestor.
 fn check_tree(joints: &[Joint]) -> Result<(), UrdfError> {
     if joints.len() > MAX_JOINTS {
         return Err(UrdfError::TooManyJoints);
@@ -132,9 +137,10 @@ fn check_tree(joints: &[Joint]) -> Result<(), UrdfError> {
         let mut ancestors =
             std::iter::successors(Some(joint.parent.as_str()), |link| parents.get(link).copied());
         let closes_loop = ancestors.any(|link| link == joint.child);
-        if closes_loop || parents.insert(&joint.child, &joint.parent).is_some() {
+        if closes_loop || parents.contains_key(joint.child.as_str()) {
             return Err(UrdfError::NoTree(joint.child.clone()));
         }
+        parents.insert(&joint.child, &joint.parent);
     }
     Ok(())
 }
@@ -145,14 +151,14 @@ fn joint(node: Node<'_, '_>) -> Result<Joint, UrdfError> {
         None => DVec3::X,
     };
     let motion = match (text(node, "type")?, axis.try_normalize()) {
-        ("revolute" | "continuous", Some(axis)) => Motion::Turns(axis),
-        ("prismatic", Some(axis)) => Motion::Slides(axis),
-        _ => Motion::Stays,
+        ("revolute" | "continuous", Some(axis)) => JointMotion::Turns(axis),
+        ("prismatic", Some(axis)) => JointMotion::Slides(axis),
+        _ => JointMotion::Stays,
     };
     Ok(Joint {
         name: text(node, "name")?.to_owned(),
-        parent: frame_name(text(required(node, "parent")?, "link")?).to_owned(),
-        child: frame_name(text(required(node, "child")?, "link")?).to_owned(),
+        parent: frame_name(text(required_child(node, "parent")?, "link")?).to_owned(),
+        child: frame_name(text(required_child(node, "child")?, "link")?).to_owned(),
         origin: origin(node)?,
         motion,
         mimic: children(node, "mimic").next().map(mimic).transpose()?,
@@ -170,6 +176,7 @@ fn visuals(robot: Node<'_, '_>) -> Result<Vec<Visual>, UrdfError> {
     let materials = robot.descendants().filter(|node| node.has_tag_name("material"));
     let named_colors: HashMap<&str, [u8; 4]> =
         materials.filter_map(|node| node.attribute("name").zip(color(node))).collect();
+
     let mut visuals = Vec::new();
     for link in children(robot, "link") {
         for (index, visual) in children(link, "visual").enumerate() {
@@ -179,7 +186,7 @@ fn visuals(robot: Node<'_, '_>) -> Result<Vec<Visual>, UrdfError> {
                 link: frame_name(text(link, "name")?).to_owned(),
                 index,
                 origin: origin(visual)?,
-                geometry: geometry(required(visual, "geometry")?)?,
+                geometry: geometry(required_child(visual, "geometry")?)?,
                 rgba: material.and_then(color).or(named.copied()),
             });
         }
@@ -188,7 +195,7 @@ fn visuals(robot: Node<'_, '_>) -> Result<Vec<Visual>, UrdfError> {
 }
 
 fn geometry(node: Node<'_, '_>) -> Result<Geometry, UrdfError> {
-    let unknown = || needs(node, "a <box>, <cylinder>, <sphere> or <mesh>".to_owned());
+    let unknown = || element_error(node, "a <box>, <cylinder>, <sphere> or <mesh>".to_owned());
     let shape = node.first_element_child().ok_or_else(unknown)?;
     Ok(match shape.tag_name().name() {
         "box" => Geometry::Box { size: numbers::<3>(shape, "size")?.map(|side| side as f32) },
@@ -226,16 +233,16 @@ fn children<'a, 'xml>(
     node.children().filter(move |child| child.has_tag_name(name))
 }
 
-fn required<'a, 'xml>(
+fn required_child<'a, 'xml>(
     node: Node<'a, 'xml>,
     name: &'static str,
 ) -> Result<Node<'a, 'xml>, UrdfError> {
-    children(node, name).next().ok_or_else(|| needs(node, format!("a <{name}>")))
+    children(node, name).next().ok_or_else(|| element_error(node, format!("a <{name}>")))
 }
 
 fn text<'a>(node: Node<'a, '_>, attribute: &str) -> Result<&'a str, UrdfError> {
     let value = node.attribute(attribute).filter(|value| !value.is_empty());
-    value.ok_or_else(|| needs(node, format!("the attribute `{attribute}`")))
+    value.ok_or_else(|| element_error(node, format!("the attribute `{attribute}`")))
 }
 
 fn length(node: Node<'_, '_>, attribute: &str) -> Result<f32, UrdfError> {
@@ -245,7 +252,7 @@ fn length(node: Node<'_, '_>, attribute: &str) -> Result<f32, UrdfError> {
 fn numbers<const N: usize>(node: Node<'_, '_>, attribute: &str) -> Result<[f64; N], UrdfError> {
     parse_numbers(text(node, attribute)?).ok_or_else(|| {
         let wanted = if N == 1 { "a number".to_owned() } else { format!("{N} numbers") };
-        needs(node, format!("{wanted} in `{attribute}`"))
+        element_error(node, format!("{wanted} in `{attribute}`"))
     })
 }
 
@@ -262,7 +269,7 @@ fn numbers_or<const N: usize>(
     if node.has_attribute(attribute) { numbers(node, attribute) } else { Ok(default) }
 }
 
-fn needs(node: Node<'_, '_>, wanted: String) -> UrdfError {
+fn element_error(node: Node<'_, '_>, wanted: String) -> UrdfError {
     UrdfError::Element {
         element: node.tag_name().name().to_owned(),
         line: node.document().text_pos_at(node.range().start).row,
