@@ -1,10 +1,12 @@
-//! Parsers for data points: line protocol, JSON, CSV, Protobuf and Prometheus remote write, into batches of rows.
+//! Parsers for data points: line protocol, JSON, CSV, Protobuf and Prometheus remote write, into
+//! batches of rows.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! A [`Reader`] takes bytes in a [`Format`], chunk by chunk, and fills a [`Batch`](tidewire_table::Batch) for a store.
-//! An invalid point is rejected without affecting the others. Start at `reader.rs`; `lines` parses line protocol, and
-//! the other formats share `row_builder.rs`.
+//! A [`Reader`] takes bytes in a [`Format`], chunk by chunk, and fills a
+//! [`Batch`](tidewire_table::Batch) for a store. An invalid point is rejected without affecting the
+//! others. Start at `reader.rs`; `lines` parses line protocol, and the other formats share
+//! `row_builder.rs`.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -31,6 +33,8 @@ pub mod prometheus;
 mod protobuf;
 mod reader;
 mod report;
+mod retry;
+mod row;
 mod row_builder;
 mod target;
 mod timestamp;

@@ -1,50 +1,65 @@
-//! Field names, prepared for fast comparison with the next point.
+//! Field names, prepared for fast comparison with the input.
+//!
+//! The readers predict that a point has the same fields as the previous one. For a name of up to 16
+//! bytes, checking that prediction takes two comparisons of *words*: eight bytes read as one
+//! integer.
 
-/// A field's written name, with its delimiter: the `=` in line protocol, quotes in JSON, its length in Protobuf.
+const WORD_BYTES: usize = 8;
+
+/// A field's name as the client writes it, with its delimiter: the `=` in line protocol, quotes in
+/// JSON, its length in Protobuf.
 #[derive(Debug)]
-pub struct Name {
+pub struct WrittenName {
     len: usize,
-    /// Its first and its last eight bytes; a shorter name is padded with zeros.
-    first: u64,
-    last: u64,
-    /// The bytes between these. Most names have none, and so need no allocation.
+    /// The first and the last word may overlap. A name shorter than a word is padded with zeros.
+    first_word: u64,
+    last_word: u64,
+    /// The bytes between the two words. Most names have none, and so need no allocation.
     middle: Box<[u8]>,
-    /// The bits of `first` and `last` that are compared.
+    /// The bits of each word that are not padding.
     mask: u64,
 }
 
-impl Name {
+impl WrittenName {
     pub fn new(text: &[u8]) -> Self {
-        let mut padded = [0; 8];
+        let mut padded = [0; WORD_BYTES];
         let mut bytes = text;
-        if text.len() < 8 {
+        let mut mask = u64::MAX;
+        if text.len() < WORD_BYTES {
             padded[..text.len()].copy_from_slice(text);
             bytes = &padded;
+            mask = (1 << (8 * text.len())) - 1;
         }
-        let mask = if text.len() < 8 { (1 << (8 * text.len())) - 1 } else { u64::MAX };
-        let first = word(bytes).unwrap_or(0);
-        let last = word(&bytes[bytes.len() - 8..]).unwrap_or(0);
-        let middle = bytes.get(8..bytes.len() - 8).unwrap_or_default().into();
-        Self { len: text.len(), first, last, middle, mask }
+
+        let last_word_start = bytes.len() - WORD_BYTES;
+        Self {
+            len: text.len(),
+            first_word: read_word(bytes).unwrap_or(0),
+            last_word: read_word(&bytes[last_word_start..]).unwrap_or(0),
+            middle: bytes.get(WORD_BYTES..last_word_start).unwrap_or_default().into(),
+            mask,
+        }
     }
 
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether `line` begins with it. May be a false negative near the end of the input.
+    /// Whether `input` begins with this name. It is always `false` for input shorter than a word,
+    /// so callers need a fallback.
     #[inline]
-    pub fn begins(&self, line: &[u8]) -> bool {
+    pub fn is_prefix_of(&self, input: &[u8]) -> bool {
         let len = self.len;
-        let (first, last) = (word(line), line.get(len.saturating_sub(8)..).and_then(word));
-        first.is_some_and(|first| first & self.mask == self.first)
-            && last.is_some_and(|last| last & self.mask == self.last)
-            && (len <= 16 || line[8..len - 8] == *self.middle)
+        let first_word = read_word(input);
+        let last_word = input.get(len.saturating_sub(WORD_BYTES)..).and_then(read_word);
+        first_word.is_some_and(|word| word & self.mask == self.first_word)
+            && last_word.is_some_and(|word| word & self.mask == self.last_word)
+            && (len <= 2 * WORD_BYTES || input[WORD_BYTES..len - WORD_BYTES] == *self.middle)
     }
 }
 
-/// The first eight bytes.
+/// Reads the first eight bytes as a little-endian integer, if there are that many.
 #[inline]
-pub fn word(text: &[u8]) -> Option<u64> {
-    text.first_chunk().map(|chunk| u64::from_le_bytes(*chunk))
+pub fn read_word(bytes: &[u8]) -> Option<u64> {
+    bytes.first_chunk().map(|chunk| u64::from_le_bytes(*chunk))
 }

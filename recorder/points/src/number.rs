@@ -1,203 +1,248 @@
-//! Fast number parsing for line protocol and JSON, by hand where that is exact.
+//! Fast number parsing for line protocol, JSON and CSV.
+//!
+//! Each parser takes the whole input and the offset of a number, and returns the number with the
+//! offset after it. Digits are converted eight at a time within one `u64` (SWAR).
+//!
+//! [`float`] (line protocol) and [`json`] (also used for CSV) each have three tiers, which all
+//! round correctly:
+//!
+//! 1. the function itself reads unsigned numbers with up to seven digits on each side of the point;
+//! 2. `long_…` reads a sign and up to 19 digits, also near the end of the input;
+//! 3. `library_…` hands the rest, such as exponents, to the standard library or to `serde_json`.
 
-use crate::name::word;
+use crate::name::read_word;
 
-/// Whether a byte ends a value.
-pub fn is_end(byte: u8) -> bool {
+/// Whether a byte ends a field's value in line protocol.
+pub fn ends_value(byte: u8) -> bool {
     matches!(byte, b',' | b' ' | b'\n' | b'\r')
 }
 
-const POWERS: [f64; 8] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7];
+const FLOAT_POWERS_OF_TEN: [f64; 8] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7];
 
-const INTEGER_POWERS: [u64; MAX_DIGITS + 1] = {
+const POWERS_OF_TEN: [u64; MAX_DIGITS + 1] = {
     let mut powers = [1; MAX_DIGITS + 1];
-    let mut at = 1;
-    while at <= MAX_DIGITS {
-        powers[at] = 10 * powers[at - 1];
-        at += 1;
+    let mut exponent = 1;
+    while exponent <= MAX_DIGITS {
+        powers[exponent] = 10 * powers[exponent - 1];
+        exponent += 1;
     }
     powers
 };
 
+/// Integers up to this one are exactly representable as floats.
+pub const MAX_EXACT_INTEGER: u64 = 1 << 53;
+
 /// This many digits always fit into 64 bits.
 const MAX_DIGITS: usize = 19;
 
-/// Appends digits to `number`, and returns the result and the offset after them. The result is meaningless beyond
-/// [`MAX_DIGITS`] digits.
+/// Appends digits to `number`, and returns the result and the offset after them. The result is
+/// meaningless beyond [`MAX_DIGITS`] digits.
 #[inline]
-fn digits(bytes: &[u8], mut at: usize, mut number: u64) -> (u64, usize) {
-    while let Some(chunk) = bytes.get(at..).and_then(word) {
-        let (values, count) = values(chunk);
+fn append_digits(bytes: &[u8], mut offset: usize, mut number: u64) -> (u64, usize) {
+    while let Some(chunk) = bytes.get(offset..).and_then(read_word) {
+        let (values, count) = digit_values(chunk);
         if count == 0 {
-            return (number, at);
+            return (number, offset);
         }
-        // Pad with leading zeros.
-        let more = join(values << (64 - 8 * count));
-        (number, at) = (number.wrapping_mul(INTEGER_POWERS[count]).wrapping_add(more), at + count);
+        // The shift drops the bytes after the digits, and pads with leading zeros.
+        let appended = combine_digits(values << (64 - 8 * count));
+        number = number.wrapping_mul(POWERS_OF_TEN[count]).wrapping_add(appended);
+        offset += count;
         if count < 8 {
-            return (number, at);
+            return (number, offset);
         }
     }
-    while let Some(digit) = bytes.get(at).map(|byte| byte.wrapping_sub(b'0')).filter(|d| *d < 10) {
-        number = number.wrapping_mul(10).wrapping_add(u64::from(digit));
-        at += 1;
+
+    // Less than a word is left.
+    while let Some(digit @ b'0'..=b'9') = bytes.get(offset) {
+        number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
+        offset += 1;
     }
-    (number, at)
+    (number, offset)
 }
 
 /// Converts eight bytes to digit values, and counts the leading digits.
 #[inline]
-fn values(chunk: u64) -> (u64, usize) {
+fn digit_values(chunk: u64) -> (u64, usize) {
+    // This maps '0'..='9' to 0..=9, and every other byte to 10 or more.
     let values = chunk ^ 0x3030_3030_3030_3030;
-    let others = (values.wrapping_add(0x7676_7676_7676_7676) | values) & 0x8080_8080_8080_8080;
-    (values, others.trailing_zeros() as usize / 8)
+    // Adding 0x76 takes 10 to 0x80, so the top bit of a byte marks a non-digit.
+    let non_digits = (values.wrapping_add(0x7676_7676_7676_7676) | values) & 0x8080_8080_8080_8080;
+    (values, non_digits.trailing_zeros() as usize / 8)
 }
 
 /// The value of eight digits (SWAR): neighbours are combined into numbers of two, four and eight.
 #[inline]
-fn join(digits: u64) -> u64 {
+fn combine_digits(digits: u64) -> u64 {
     let pairs = digits.wrapping_mul(10).wrapping_add(digits >> 8) & 0x00ff_00ff_00ff_00ff;
     let fours = pairs.wrapping_mul(100).wrapping_add(pairs >> 16) & 0x0000_ffff_0000_ffff;
     fours.wrapping_mul(10_000).wrapping_add(fours >> 32) & 0xffff_ffff
 }
 
-/// Up to seven digits, parsed without a branch for each.
-struct Short {
+/// A run of one to seven digits, which fits into one word together with the byte after it.
+struct ShortDigits {
     number: u64,
+    /// How many digits there are.
     digits: usize,
-    /// The byte after them.
+    /// The byte after the digits.
     next: u8,
 }
 
+/// Parses one to seven digits without a branch for each. Returns `None` if there are none or more,
+/// or if fewer than eight bytes are left.
 #[inline]
-fn short(bytes: &[u8], at: usize) -> Option<Short> {
-    let chunk = word(bytes.get(at..)?)?;
-    let (values, digits) = values(chunk);
-    if digits.wrapping_sub(1) >= 7 {
+fn short_digits(bytes: &[u8], offset: usize) -> Option<ShortDigits> {
+    let chunk = read_word(bytes.get(offset..)?)?;
+    let (values, digits) = digit_values(chunk);
+    if !matches!(digits, 1..=7) {
         return None;
     }
-    // Pad with leading zeros.
-    let number = join(values << (64 - 8 * digits));
-    Some(Short { number, digits, next: (chunk >> (8 * digits)) as u8 })
+    // The shift drops the bytes after the digits, and pads with leading zeros.
+    let number = combine_digits(values << (64 - 8 * digits));
+    Some(ShortDigits { number, digits, next: (chunk >> (8 * digits)) as u8 })
 }
 
-/// A float, the offset after it and the byte there; `None` if there is no valid float.
+/// Parses a float of line protocol. Returns it, the offset after it and the byte there, or `None`
+/// if there is no valid float.
 #[inline]
 pub fn float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
-    let Some(Short { number, digits, next }) = short(bytes, start) else {
+    let Some(ShortDigits { number, digits, next }) = short_digits(bytes, start) else {
         return long_float(bytes, start);
     };
     let end = start + digits;
     if next != b'.' {
-        return if is_end(next) {
+        return if ends_value(next) {
             Some((number as f64, end, next))
         } else {
-            any_float(bytes, start)
+            library_float(bytes, start)
         };
     }
-    let Some(part) = short(bytes, end + 1).filter(|part| is_end(part.next)) else {
-        return long_float(bytes, start);
-    };
-    // Both operands are exact, so the quotient is correctly rounded.
-    let number = (number * INTEGER_POWERS[part.digits] + part.number) as f64;
-    Some((number / POWERS[part.digits], end + 1 + part.digits, part.next))
+
+    match short_digits(bytes, end + 1) {
+        Some(fraction) if ends_value(fraction.next) => {
+            Some((with_fraction(number, &fraction), end + 1 + fraction.digits, fraction.next))
+        }
+        _ => long_float(bytes, start),
+    }
 }
 
-/// The same with more digits, a sign, or near the end of the text.
+/// Returns `whole.fraction`, where each part has at most seven digits.
+#[inline(always)]
+fn with_fraction(whole: u64, fraction: &ShortDigits) -> f64 {
+    // Both operands of the division are exact, so the quotient is correctly rounded.
+    let mantissa = (whole * POWERS_OF_TEN[fraction.digits] + fraction.number) as f64;
+    mantissa / FLOAT_POWERS_OF_TEN[fraction.digits]
+}
+
+/// The second tier of [`float`].
 #[inline(never)]
 fn long_float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
-    let negative = *bytes.get(start)? == b'-';
-    let first = start + usize::from(negative);
-    let (mut number, mut at) = digits(bytes, first, 0);
-    let (mut count, mut decimals) = (at - first, 0);
-    if bytes.get(at) == Some(&b'.') {
-        let point = at + 1;
-        (number, at) = digits(bytes, point, number);
-        decimals = at - point;
-        count += decimals;
+    let is_negative = *bytes.get(start)? == b'-';
+    let digits_start = start + usize::from(is_negative);
+    let (mut mantissa, mut offset) = append_digits(bytes, digits_start, 0);
+    let mut digit_count = offset - digits_start;
+    let mut decimals = 0;
+    if bytes.get(offset) == Some(&b'.') {
+        let fraction_start = offset + 1;
+        (mantissa, offset) = append_digits(bytes, fraction_start, mantissa);
+        decimals = offset - fraction_start;
+        digit_count += decimals;
     }
-    let next = *bytes.get(at)?;
-    if count == 0 || count > MAX_DIGITS || !is_end(next) {
-        return any_float(bytes, start);
+    let next = *bytes.get(offset)?;
+    if digit_count == 0 || digit_count > MAX_DIGITS || !ends_value(next) {
+        return library_float(bytes, start);
     }
-    let number = divide(number, INTEGER_POWERS[decimals]);
-    Some((if negative { -number } else { number }, at, next))
+
+    let number = divide(mantissa, POWERS_OF_TEN[decimals]);
+    Some((if is_negative { -number } else { number }, offset, next))
 }
 
-/// The correctly rounded quotient.
+/// Returns the correctly rounded quotient, even if a float cannot hold `number` exactly.
 #[inline]
-fn divide(number: u64, by: u64) -> f64 {
+fn divide(number: u64, divisor: u64) -> f64 {
     if number == 0 {
         return 0.0;
     }
-    // Shifted so that the quotient has 63 or 64 bits. That is more than a float keeps, and the last one is a sticky bit
-    // for the remainder, so the conversion rounds correctly.
-    let shift = 63 + number.leading_zeros() - by.leading_zeros();
+
+    // The shift gives the quotient 63 or 64 bits. That is more than a float keeps, and the last one
+    // is a sticky bit for the remainder, so the conversion rounds correctly.
+    let shift = 63 + number.leading_zeros() - divisor.leading_zeros();
     let shifted = u128::from(number) << shift;
-    let (quotient, rest) = (shifted / u128::from(by), shifted % u128::from(by));
-    let quotient = quotient as u64 | u64::from(rest > 0);
-    quotient as f64 * f64::from_bits(u64::from(1023 - shift) << 52)
+    let quotient = shifted / u128::from(divisor);
+    let remainder = shifted % u128::from(divisor);
+    let quotient = quotient as u64 | u64::from(remainder > 0);
+
+    // This is 2^-shift: a float's exponent has a bias of 1023 and begins at bit 52.
+    let scale = f64::from_bits(u64::from(1023 - shift) << 52);
+    quotient as f64 * scale
 }
 
+fn is_number_byte(byte: &u8) -> bool {
+    byte.is_ascii_digit() || b"+-.eE".contains(byte)
+}
+
+/// The last tier of [`float`].
 #[cold]
 #[inline(never)]
-fn any_float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
-    let len = bytes[start..].iter().position(|byte| is_end(*byte))?;
+fn library_float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
+    let len = bytes[start..].iter().position(|byte| ends_value(*byte))?;
     let token = &bytes[start..start + len];
-    if !token.iter().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(byte)) {
+    if !token.iter().all(is_number_byte) {
         return None;
     }
     let number: f64 = std::str::from_utf8(token).ok()?.parse().ok()?;
     number.is_finite().then_some((number, start + len, bytes[start + len]))
 }
 
-/// Digits of an unsigned number of at most 64 bits.
+/// Parses one to [`MAX_DIGITS`] digits without a sign.
 #[inline]
-fn whole(bytes: &[u8], start: usize) -> Option<(u64, usize)> {
-    let (number, end) = digits(bytes, start, 0);
+fn magnitude(bytes: &[u8], start: usize) -> Option<(u64, usize)> {
+    let (number, end) = append_digits(bytes, start, 0);
     (end > start && end - start <= MAX_DIGITS).then_some((number, end))
 }
 
 /// A signed integer and the offset after it; `None` if it is invalid or needs the slow path.
 #[inline]
 pub fn signed(bytes: &[u8], start: usize) -> Option<(i64, usize)> {
-    let negative = *bytes.get(start)? == b'-';
-    let (number, at) = whole(bytes, start + usize::from(negative))?;
+    let is_negative = *bytes.get(start)? == b'-';
+    let (number, offset) = magnitude(bytes, start + usize::from(is_negative))?;
     let number = i64::try_from(number).ok()?;
-    Some((if negative { -number } else { number }, at))
+    Some((if is_negative { -number } else { number }, offset))
 }
 
 /// An integer field: digits and an `i`.
 #[inline]
 pub fn integer(bytes: &[u8], start: usize) -> Option<(i64, usize)> {
-    let (number, at) = signed(bytes, start)?;
-    (*bytes.get(at)? == b'i').then_some((number, at + 1))
+    let (number, offset) = signed(bytes, start)?;
+    (*bytes.get(offset)? == b'i').then_some((number, offset + 1))
 }
 
 /// An unsigned field: digits and a `u`.
 #[inline]
 pub fn unsigned(bytes: &[u8], start: usize) -> Option<(u64, usize)> {
-    let (number, at) = whole(bytes, start)?;
-    (*bytes.get(at)? == b'u').then_some((number, at + 1))
+    let (number, offset) = magnitude(bytes, start)?;
+    (*bytes.get(offset)? == b'u').then_some((number, offset + 1))
 }
 
-/// Nanoseconds since the Unix epoch from a possibly fractional count of units, and the offset after it.
+/// Parses a count of units since the Unix epoch, with up to nine decimals, into nanoseconds. `unit`
+/// is the length of a unit in nanoseconds.
 #[inline]
-pub fn since(bytes: &[u8], start: usize, unit: i64) -> Option<(i64, usize)> {
-    let (whole, end) = whole(bytes, start)?;
+pub fn epoch_time(bytes: &[u8], start: usize, unit: i64) -> Option<(i64, usize)> {
+    let (whole, end) = magnitude(bytes, start)?;
     let whole = i64::try_from(whole).ok()?.checked_mul(unit)?;
     if bytes.get(end) != Some(&b'.') {
         return Some((whole, end));
     }
-    let (part, after) = digits(bytes, end + 1, 0);
+    let (fraction, after) = append_digits(bytes, end + 1, 0);
     let decimals = after - end - 1;
     if !matches!(decimals, 1..=9) {
         return None;
     }
-    let part = part * unit as u64 / INTEGER_POWERS[decimals];
-    Some((whole.checked_add(part as i64)?, after))
+    let fraction = fraction * unit as u64 / POWERS_OF_TEN[decimals];
+    Some((whole.checked_add(fraction as i64)?, after))
 }
 
+/// A number from JSON or CSV. These formats do not say which type it should be stored as.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Literal {
     /// A non-negative integer.
@@ -206,74 +251,91 @@ pub enum Literal {
     Float(f64),
 }
 
-/// A JSON number and the offset after it; `None` if it is invalid or may continue in the next chunk.
+impl Literal {
+    /// Converts a number of `serde_json`, unless it is too large for a float.
+    pub(crate) fn from_json(number: &serde_json::Number) -> Option<Self> {
+        if let Some(whole) = number.as_u64() {
+            return Some(Self::Whole(whole));
+        }
+        if let Some(negative) = number.as_i64() {
+            return Some(Self::Negative(negative));
+        }
+        number.as_f64().filter(|float| float.is_finite()).map(Self::Float)
+    }
+}
+
+/// A JSON number and the offset after it; `None` if it is invalid or may continue in the next
+/// chunk.
 #[inline]
 pub fn json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
-    let Some(Short { number, digits, next }) = short(bytes, start) else {
+    let Some(ShortDigits { number, digits, next }) = short_digits(bytes, start) else {
         return long_json(bytes, start);
     };
     let end = start + digits;
-    if digits > 1 && bytes[start] == b'0' || matches!(next, b'e' | b'E') {
-        return any_json(bytes, start);
+    // JSON forbids leading zeros, so the library will reject such a number.
+    let has_leading_zero = digits > 1 && bytes[start] == b'0';
+    if has_leading_zero || matches!(next, b'e' | b'E') {
+        return library_json(bytes, start);
     }
     if next != b'.' {
         return Some((Literal::Whole(number), end));
     }
-    match short(bytes, end + 1) {
-        Some(part) if !matches!(part.next, b'e' | b'E') => {
-            // Both operands are exact, so the quotient is correctly rounded.
-            let number = (number * INTEGER_POWERS[part.digits] + part.number) as f64;
-            let number = number / POWERS[part.digits];
-            Some((Literal::Float(number), end + 1 + part.digits))
+    match short_digits(bytes, end + 1) {
+        Some(fraction) if !matches!(fraction.next, b'e' | b'E') => {
+            let number = with_fraction(number, &fraction);
+            Some((Literal::Float(number), end + 1 + fraction.digits))
         }
         _ => long_json(bytes, start),
     }
 }
 
-/// The same with more digits, a sign, or near the end of the text.
+/// The second tier of [`json`].
 #[inline(never)]
 fn long_json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
-    let negative = *bytes.get(start)? == b'-';
-    let first = start + usize::from(negative);
-    let (number, end) = digits(bytes, first, 0);
-    let is_usual = |digits| digits <= MAX_DIGITS && (end == first + 1 || bytes[first] != b'0');
-    let next = *bytes.get(end)?;
-    if end == first || !is_usual(end - first) || matches!(next, b'e' | b'E') {
-        return any_json(bytes, start);
+    let is_negative = *bytes.get(start)? == b'-';
+    let digits_start = start + usize::from(is_negative);
+    let (whole, whole_end) = append_digits(bytes, digits_start, 0);
+    let whole_digits = whole_end - digits_start;
+    let next = *bytes.get(whole_end)?;
+    let has_leading_zero = whole_digits > 1 && bytes[digits_start] == b'0';
+    if !matches!(whole_digits, 1..=MAX_DIGITS) || has_leading_zero || matches!(next, b'e' | b'E') {
+        return library_json(bytes, start);
     }
+
     if next != b'.' {
-        let number = match (negative, i64::try_from(number)) {
-            (false, _) => Literal::Whole(number),
-            (true, Ok(number @ 1..)) => Literal::Negative(-number),
-            _ => return any_json(bytes, start),
+        let integer = match (is_negative, i64::try_from(whole)) {
+            (false, _) => Literal::Whole(whole),
+            (true, Ok(magnitude @ 1..)) => Literal::Negative(-magnitude),
+            // The library decides about `-0` and about numbers below `-i64::MAX`.
+            _ => return library_json(bytes, start),
         };
-        return Some((number, end));
+        return Some((integer, whole_end));
     }
-    let (number, after) = digits(bytes, end + 1, number);
-    let decimals = after - end - 1;
-    let next = *bytes.get(after)?;
-    if decimals == 0 || !is_usual(after - first - 1) || matches!(next, b'e' | b'E') {
-        return any_json(bytes, start);
+
+    let (mantissa, end) = append_digits(bytes, whole_end + 1, whole);
+    let decimals = end - whole_end - 1;
+    let next = *bytes.get(end)?;
+    if decimals == 0 || whole_digits + decimals > MAX_DIGITS || matches!(next, b'e' | b'E') {
+        return library_json(bytes, start);
     }
-    let power = INTEGER_POWERS[decimals];
+
+    let power = POWERS_OF_TEN[decimals];
     // If both operands are exact, the quotient is correctly rounded.
-    let number =
-        if number < 1 << 53 { number as f64 / power as f64 } else { divide(number, power) };
-    Some((Literal::Float(if negative { -number } else { number }), after))
+    let number = if mantissa < MAX_EXACT_INTEGER {
+        mantissa as f64 / power as f64
+    } else {
+        divide(mantissa, power)
+    };
+    Some((Literal::Float(if is_negative { -number } else { number }), end))
 }
 
+/// The last tier of [`json`].
 #[cold]
 #[inline(never)]
-fn any_json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
-    let is_part = |byte: &u8| byte.is_ascii_digit() || b"+-.eE".contains(byte);
-    let len = bytes[start..].iter().position(|byte| !is_part(byte))?;
+fn library_json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
+    let len = bytes[start..].iter().position(|byte| !is_number_byte(byte))?;
     let number: serde_json::Number = serde_json::from_slice(&bytes[start..start + len]).ok()?;
-    let number = match (number.as_u64(), number.as_i64()) {
-        (Some(number), _) => Literal::Whole(number),
-        (_, Some(number)) => Literal::Negative(number),
-        _ => Literal::Float(number.as_f64().filter(|number| number.is_finite())?),
-    };
-    Some((number, start + len))
+    Some((Literal::from_json(&number)?, start + len))
 }
 
 #[cfg(test)]

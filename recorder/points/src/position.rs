@@ -1,10 +1,13 @@
-//! Helpers for text that arrives in chunks: the current position, and when to retry an incomplete point.
+//! Positions in text that arrives in chunks: line and column for error messages, and line ends.
+
+/// The byte order mark, with which editors on Windows begin a UTF-8 file.
+pub const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 #[derive(Clone, Copy, Debug)]
 pub struct Position {
-    /// From 1.
+    /// The line number, from 1.
     pub line: u64,
-    /// In characters, from 1.
+    /// The number of the character in the line, from 1.
     pub column: u64,
 }
 
@@ -17,50 +20,33 @@ impl Default for Position {
 impl Position {
     /// The position after a text that begins here.
     pub fn after(self, text: &[u8]) -> Self {
-        let (before, last) = match memchr::memrchr(b'\n', text) {
-            Some(feed) => text.split_at(feed + 1),
-            None => (&[][..], text),
+        let Some(last_line_feed) = memchr::memrchr(b'\n', text) else {
+            return Self { line: self.line, column: self.column + count_characters(text) };
         };
-        let characters = characters(last);
-        match memchr::memchr_iter(b'\n', before).count() as u64 {
-            0 => Self { column: self.column + characters, ..self },
-            feeds => Self { line: self.line + feeds, column: 1 + characters },
-        }
+        let (whole_lines, last_line) = text.split_at(last_line_feed + 1);
+        let line_count = memchr::memchr_iter(b'\n', whole_lines).count() as u64;
+        Self { line: self.line + line_count, column: 1 + count_characters(last_line) }
     }
 }
 
-/// Counts characters: UTF-8 continuation bytes are skipped.
-fn characters(text: &[u8]) -> u64 {
-    // In runs short enough for a byte to count them, which vectorises well.
-    let count = |few: &[u8]| few.iter().map(|byte| u8::from(*byte as i8 >= -0x40)).sum::<u8>();
-    text.chunks(192).map(|few| u64::from(count(few))).sum()
+/// Counts the characters of UTF-8 text, without validating it.
+fn count_characters(text: &[u8]) -> u64 {
+    /// A run is short enough for a `u8` to hold its count, which vectorises well.
+    const RUN_BYTES: usize = 192;
+
+    // Continuation bytes are 0x80..=0xbf, which as signed numbers lie below all other bytes.
+    let begins_character = |byte: &u8| *byte as i8 >= -0x40;
+    let count_run = |run: &[u8]| run.iter().map(begins_character).map(u8::from).sum::<u8>();
+    text.chunks(RUN_BYTES).map(count_run).map(u64::from).sum()
 }
 
-/// An incomplete point is passed again with each chunk, and parsed from its start. Retries are rationed so that the
-/// total work stays linear.
-#[derive(Debug, Default)]
-pub struct RetryBudget {
-    bytes: usize,
-    /// Bytes that were parsed in vain.
-    scanned: usize,
-}
-
-impl RetryBudget {
-    /// Whether to parse `bytes`, which begin with the incomplete point. `end` is a byte that it needs at least.
-    pub fn should_retry(&self, bytes: &[u8], end: u8, last: bool) -> bool {
-        let new = bytes.get(self.bytes..).unwrap_or(bytes);
-        self.bytes == 0
-            || last
-            || self.scanned <= 8 * bytes.len() && memchr::memchr(end, new).is_some()
-    }
-
-    /// Records a failed attempt on this many bytes.
-    pub fn wait(&mut self, bytes: usize) {
-        *self = Self { bytes, scanned: self.scanned + bytes };
-    }
-
-    pub fn forget(&mut self) {
-        *self = Self::default();
+/// Returns the offset of the next line, if there is an LF or a CRLF at `offset`.
+#[inline(always)]
+pub fn skip_line_end(bytes: &[u8], offset: usize) -> Option<usize> {
+    match (bytes.get(offset)?, bytes.get(offset + 1)) {
+        (b'\n', _) => Some(offset + 1),
+        (b'\r', Some(b'\n')) => Some(offset + 2),
+        _ => None,
     }
 }
 
@@ -70,22 +56,9 @@ mod tests {
 
     #[test]
     fn places_are_counted_in_lines_and_characters() {
-        let index = Position::default().after("a\r\nbé\n東京".as_bytes());
-        assert_eq!((index.line, index.column), (3, 3));
-        let index = index.after(b"xy");
-        assert_eq!((index.line, index.column), (3, 5));
-    }
-
-    #[test]
-    fn long_waits_cost_little() {
-        let (mut waiting, mut scanned) = (RetryBudget::default(), 0);
-        let text = "}".repeat(100_000);
-        for end in 1..text.len() {
-            if waiting.should_retry(&text.as_bytes()[..end], b'}', false) {
-                waiting.wait(end);
-                scanned += end;
-            }
-        }
-        assert!(scanned < 10 * text.len(), "{scanned}");
+        let position = Position::default().after("a\r\nbé\n東京".as_bytes());
+        assert_eq!((position.line, position.column), (3, 3));
+        let position = position.after(b"xy");
+        assert_eq!((position.line, position.column), (3, 5));
     }
 }

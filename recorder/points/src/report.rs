@@ -1,34 +1,41 @@
-//! The report of a write: accepted and rejected points.
+//! The report of a write: how many points were accepted, and why others were rejected.
+//!
+//! A [`PointError`] describes a rejected point of any format. Line protocol also yields a
+//! [`Refusal`], which says the same in InfluxDB's wording. All rejections are counted, but only the
+//! first few are described.
 
 use std::fmt;
 
 use serde::Serialize;
+use tidewire_line::LineError;
 use tidewire_table::{Kind, MAX_TAGS, TIME};
 
-/// Refusals that are reported as text.
+/// The text of a report describes at most this many rejections.
 const MAX_REFUSALS: usize = 10;
 
-/// Errors that are kept for a structured response.
+/// A report keeps at most this many errors for a structured response.
 const MAX_ERRORS: usize = 100;
 
-/// Bytes of a rejected line that are quoted.
+/// An error quotes at most this much of a rejected line.
 const MAX_QUOTED_BYTES: usize = 200;
 
 /// How many points were accepted, and why others were rejected.
 ///
-/// As text it has one error per line. Those of line protocol use the wording that InfluxDB's clients match on.
+/// As text it has one error per line. Those of line protocol use the wording that InfluxDB's
+/// clients match on.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Report {
     /// Points that became rows.
     pub taken: u64,
-    /// Points that did not.
+    /// Points that were rejected.
     pub refused: u64,
-    /// The first 10 of them, if they were line protocol.
+    /// The first 10 rejections, if the format is line protocol.
     pub refusals: Vec<Refusal>,
-    /// The first 100 of them in any format.
+    /// The first 100 rejections, in any format.
     #[doc(alias = "errors")]
     pub mistakes: Vec<PointError>,
-    /// Prometheus samples without a number (NaN): neither accepted nor rejected.
+    /// Points whose values are all missing, NaN or infinite. They count as neither accepted nor
+    /// rejected.
     pub left_out: u64,
 }
 
@@ -70,95 +77,116 @@ pub struct PointError {
 /// Why a line was rejected.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Refusal {
-    /// It is not valid line protocol.
+    /// The line is not valid line protocol.
     Unparsable {
-        /// Its number, from 1.
+        /// The line number, from 1.
         line: u64,
-        /// How it begins.
+        /// The beginning of the line.
         text: String,
         /// The position of the error, and what is expected there.
         reason: String,
     },
     /// A field has another type than before.
     Conflict {
-        /// Its number, from 1.
+        /// The line number, from 1.
         line: u64,
         measurement: String,
         field: String,
-        /// What the line has.
+        /// The field's type in this line.
         found: Kind,
-        /// What the field had before.
+        /// The field's type in the table.
         known: Kind,
     },
     /// A tag or a field is called `time`, which is reserved for the timestamp.
     Name {
-        /// Its number, from 1.
+        /// The line number, from 1.
         line: u64,
         measurement: String,
         is_tag: bool,
     },
-    /// Its measurement would have too many different tags.
+    /// The measurement would have too many different tags.
     Tags {
-        /// Its number, from 1.
+        /// The line number, from 1.
         line: u64,
         measurement: String,
     },
-    /// It is older than its retention period.
+    /// The point is older than its retention period.
     TooOld {
-        /// Its number, from 1.
+        /// The line number, from 1.
         line: u64,
     },
 }
 
 impl Report {
-    /// Counts a rejected line of line protocol.
-    pub(crate) fn refuse(&mut self, refusal: impl FnOnce() -> Refusal) {
+    /// Counts a rejected line of line protocol. `describe` is only called while there is room for
+    /// details.
+    pub(crate) fn refuse_line(&mut self, describe: impl FnOnce() -> Refusal) {
+        self.refuse_line_with_error(|| {
+            let refusal = describe();
+            let error = refusal.to_point_error();
+            (refusal, error)
+        });
+    }
+
+    /// Counts a line with a syntax error, whose column is known.
+    pub(crate) fn refuse_syntax(&mut self, line: u64, text: &[u8], syntax: LineError) {
+        self.refuse_line_with_error(|| {
+            let refusal = Refusal::unparsable(line, text, syntax.to_string());
+            let column = Some(syntax.column as u64);
+            let error = PointError { column, ..PointError::in_line(line, syntax.what) };
+            (refusal, error)
+        });
+    }
+
+    fn refuse_line_with_error(&mut self, describe: impl FnOnce() -> (Refusal, PointError)) {
         self.refused += 1;
         if self.mistakes.len() < MAX_ERRORS {
-            let refusal = refusal();
-            self.mistakes.push(refusal.point_error());
+            let (refusal, error) = describe();
+            self.mistakes.push(error);
             if self.refusals.len() < MAX_REFUSALS {
                 self.refusals.push(refusal);
             }
         }
     }
 
-    /// Counts a rejected point of another format.
-    pub(crate) fn point_error(&mut self, point_error: impl FnOnce() -> PointError) {
-        self.refused += 1;
+    /// Counts a rejected point of another format than line protocol.
+    pub(crate) fn refuse_point(&mut self, describe: impl FnOnce() -> PointError) {
+        self.refuse_points(1, describe);
+    }
+
+    /// Counts points that are rejected with one error. An error counts as at least one point.
+    pub(crate) fn refuse_points(&mut self, count: u64, describe: impl FnOnce() -> PointError) {
+        self.refused += count.max(1);
         if self.mistakes.len() < MAX_ERRORS {
-            self.mistakes.push(point_error());
+            self.mistakes.push(describe());
         }
     }
 }
 
 impl Refusal {
-    fn point_error(&self) -> PointError {
-        let (line, member, reason) = match self {
-            Self::Unparsable { line, reason, .. } => {
-                // The parser puts the position first: `column 12: expected a tag`.
-                let positioned =
-                    reason.strip_prefix("column ").and_then(|rest| rest.split_once(": "));
-                let index =
-                    positioned.and_then(|(column, what)| Some((column.parse().ok()?, what)));
-                let (column, reason) = index.map_or((None, reason.as_str()), |(c, w)| (Some(c), w));
-                return PointError { column, ..PointError::new(reason).line(*line) };
-            }
+    pub(crate) fn unparsable(line: u64, text: &[u8], reason: String) -> Self {
+        Self::Unparsable { line, text: quote(text), reason }
+    }
+
+    fn to_point_error(&self) -> PointError {
+        match self {
+            Self::Unparsable { line, reason, .. } => PointError::in_line(*line, reason),
             Self::Conflict { line, field, found, known, .. } => {
-                let (found, known) = (found.name(), known.name());
+                let found = found.name();
+                let known = known.name();
                 let reason = format!("the field is of type {known}, and this is of type {found}");
-                (line, Some(field.clone()), reason)
+                PointError { member: Some(field.clone()), ..PointError::in_line(*line, reason) }
             }
             Self::Name { line, .. } => {
                 let reason = "each point has a time of its own: give it another name";
-                (line, Some(TIME.to_owned()), reason.to_owned())
+                PointError { member: Some(TIME.to_owned()), ..PointError::in_line(*line, reason) }
             }
             Self::Tags { line, measurement } => {
-                (line, None, format!("at most {MAX_TAGS} different tags in \"{measurement}\""))
+                let reason = format!("at most {MAX_TAGS} different tags in \"{measurement}\"");
+                PointError::in_line(*line, reason)
             }
-            Self::TooOld { line } => (line, None, TOO_OLD.to_owned()),
-        };
-        PointError { member, ..PointError::new(reason).line(*line) }
+            Self::TooOld { line } => PointError::in_line(*line, TOO_OLD),
+        }
     }
 }
 
@@ -170,27 +198,28 @@ impl PointError {
         Self { reason: reason.into(), ..Self::default() }
     }
 
-    fn line(self, line: u64) -> Self {
-        Self { line: Some(line), ..self }
+    fn in_line(line: u64, reason: impl Into<String>) -> Self {
+        Self { line: Some(line), ..Self::new(reason) }
     }
 }
 
 impl fmt::Display for PointError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut indices = Vec::new();
-        indices.extend(self.line.map(|line| format!("line {line}")));
-        indices.extend(self.column.map(|column| format!("column {column}")));
-        indices.extend(self.index.map(|index| format!("point {index}")));
-        indices.extend(self.member.as_ref().map(|member| format!("`{member}`")));
-        match indices.is_empty() {
-            true => f.write_str(&self.reason),
-            false => write!(f, "{}: {}", indices.join(", "), self.reason),
+        let mut location = Vec::new();
+        location.extend(self.line.map(|line| format!("line {line}")));
+        location.extend(self.column.map(|column| format!("column {column}")));
+        location.extend(self.index.map(|index| format!("point {index}")));
+        location.extend(self.member.as_ref().map(|member| format!("`{member}`")));
+        if location.is_empty() {
+            f.write_str(&self.reason)
+        } else {
+            write!(f, "{}: {}", location.join(", "), self.reason)
         }
     }
 }
 
 /// The beginning of a rejected line, for display.
-pub(crate) fn quote(line: &[u8]) -> String {
+fn quote(line: &[u8]) -> String {
     let text = String::from_utf8_lossy(&line[..line.len().min(MAX_QUOTED_BYTES)]);
     let text: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     if line.len() > MAX_QUOTED_BYTES { text + "…" } else { text }
@@ -198,12 +227,13 @@ pub(crate) fn quote(line: &[u8]) -> String {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let positioned: Vec<String> = match self.refusals.is_empty() {
-            true => self.mistakes.iter().take(MAX_REFUSALS).map(PointError::to_string).collect(),
-            false => self.refusals.iter().map(Refusal::to_string).collect(),
+        let messages: Vec<String> = if self.refusals.is_empty() {
+            self.mistakes.iter().take(MAX_REFUSALS).map(PointError::to_string).collect()
+        } else {
+            self.refusals.iter().map(Refusal::to_string).collect()
         };
-        f.write_str(&positioned.join("\n"))?;
-        match self.refused - positioned.len() as u64 {
+        f.write_str(&messages.join("\n"))?;
+        match self.refused - messages.len() as u64 {
             0 => Ok(()),
             more if self.refusals.is_empty() => write!(f, "\nand {more} more points"),
             more => write!(f, "\nand {more} more lines"),

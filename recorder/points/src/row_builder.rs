@@ -1,115 +1,98 @@
 //! Builds rows from the points of all formats except line protocol.
 //!
-//! A format's parser supplies names as they are written; this module resolves them to tables, columns and series. A
-//! point that looks like the previous ones costs no lookup and no allocation.
+//! A format's parser supplies names in their *written form*: the bytes of the input, with their
+//! quotes or length prefix. This module resolves them to tables and series, and has them decoded
+//! only when it first sees them. So a point that looks like the previous ones costs no lookup and
+//! no allocation.
+//!
+//! A *shape* holds what is known about one measurement in the current batch; callers refer to it by
+//! its index. A *head* is a written measurement followed by written tags, and is the key of the
+//! series cache that all readers share.
+//!
+//! For each point, a parser calls [`RowBuilder::begin_point`], resolves the shape, sets values
+//! through [`RowBuilder::row`], and resolves the series. Values go straight into the columns, so it
+//! must finish with either [`RowBuilder::end_point`] or [`RowBuilder::roll_back`].
 
 use std::borrow::Cow;
+use std::convert::Infallible;
 
 use hashbrown::HashMap;
-use tidewire_table::{Batch, Kind, Rows, TIME, Value};
+use tidewire_table::{Batch, TIME};
 
-use crate::heads::{HeadCache, NewHead, WireFormat};
-use crate::name::Name;
-use crate::number::Literal;
+use crate::heads::{HeadCache, NEW_HEADS_PER_FLUSH, NewHead, WireFormat};
+use crate::row::{CurrentPoint, RowWriter, Shape};
 use crate::timestamp::Clock;
 use crate::{Heads, Report, Target};
 
-/// Rows of a table times its columns, including nulls.
+/// A batch is full beyond this many cells: rows times columns, including nulls.
 pub const MAX_BATCH_CELLS: i64 = 8 << 20;
-
-pub const NEW_HEADS_PER_FLUSH: usize = 256;
-
-/// Integers up to this one are exactly representable as floats.
-pub const MAX_EXACT_INTEGER: u64 = 1 << 53;
-
-/// No column.
-const NONE: usize = usize::MAX;
 
 #[derive(Debug)]
 pub struct RowBuilder<'a> {
-    pub heads: &'a Heads,
     pub target: Target<'a>,
-    /// The namespace in the series cache.
-    space: u32,
     pub batch: Batch,
-    shapes: Vec<Shape>,
-    /// Indices into `shapes`, by the measurement as it is written.
-    names: HashMap<Box<[u8]>, usize>,
-    /// The shape of the previous point.
-    pub latest: Option<usize>,
-    /// The cache index of the previous point's head.
-    head: usize,
-    /// Heads that are not cached yet; their bytes are in `text`.
-    new: Vec<NewHead>,
-    /// The same heads with their tags sorted, if they were not.
-    ordered: Vec<NewHead>,
-    text: Vec<u8>,
-    /// Scratch space for the head that is looked up.
-    key: Vec<u8>,
-    /// Columns that the current point has set.
-    given: Vec<usize>,
-    /// Values for columns that are created only if the point is accepted.
-    waiting: Vec<(usize, OwnedValue)>,
-    /// The number of the point, from 1.
-    point: u64,
-    /// The predicted index of the next field.
-    next: usize,
-    cells_left: i64,
-    pub clock: Clock,
     pub report: Report,
+    /// The parser of textual timestamps, which caches the date from point to point.
+    pub clock: Clock,
+    point: CurrentPoint,
+    /// How many more cells the batch has room for. The point that fills it makes this negative.
+    cells_left: i64,
+
+    shapes: Vec<Shape>,
+    /// Indices into `shapes`, by the written measurement.
+    shape_by_measurement: HashMap<Box<[u8]>, usize>,
+    /// The shape that was resolved last.
+    pub previous_shape: Option<usize>,
+
+    pub heads: &'a Heads,
+    /// This reader's namespace in the series cache.
+    namespace: u32,
+    /// The cache index of the previous point's head.
+    previous_head: usize,
+    /// Heads that are not cached yet.
+    new_heads: Vec<NewHead>,
+    /// Other spellings of `new_heads`. They are cached after all of those, so that they do not
+    /// disturb the order by which heads are predicted.
+    new_aliases: Vec<NewHead>,
+    /// The bytes of `new_heads` and `new_aliases`.
+    new_head_text: Vec<u8>,
+    /// The head that was looked up last.
+    lookup_key: Vec<u8>,
 }
 
-/// The fields that the points of one measurement have.
-#[derive(Debug)]
-struct Shape {
-    measurement: Box<[u8]>,
-    /// The index of its rows in the batch.
-    index: usize,
-    table: u32,
-    /// The series without tags.
-    bare: Option<u32>,
-    fields: Vec<Field>,
-    /// Indices of fields by their written form, and, prefixed with NUL, by their name.
-    names: HashMap<Box<[u8]>, usize>,
-    rows: i64,
-    columns: i64,
-}
-
-#[derive(Debug)]
-struct Field {
-    written: Name,
-    name: Box<str>,
-    /// The field's first type.
-    first: Option<Kind>,
-    /// The indices of its columns, by type.
-    columns: [usize; 5],
-    /// The last point that had it.
-    point: u64,
-}
-
-/// A value that waits for its column.
-#[derive(Debug)]
-enum OwnedValue {
-    Text(String),
-    Other(Value<'static>),
-}
-
+/// Why a tag or a field cannot have a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameError {
-    /// It is empty or contains NUL.
-    Empty,
-    /// It is `time`.
+    EmptyOrNul,
+    /// The name is `time`, which is reserved for the timestamp.
     Time,
 }
 
-/// Whether a tag or a field may have this name.
-pub fn check(name: &str) -> Result<(), NameError> {
+/// Checks the name of a tag or a field.
+pub fn check_column_name(name: &str) -> Result<(), NameError> {
     match name {
         TIME => Err(NameError::Time),
-        name if name.is_empty() || name.contains('\0') => Err(NameError::Empty),
+        name if name.is_empty() || name.contains('\0') => Err(NameError::EmptyOrNul),
         _ => Ok(()),
     }
 }
+
+pub fn is_valid_measurement(name: &str) -> bool {
+    !name.is_empty() && !name.contains('\0')
+}
+
+/// Why tags could not be resolved to a series.
+#[derive(Debug)]
+pub enum SeriesError<E> {
+    /// The format's parser has rejected the tags.
+    InvalidTags(E),
+    /// The table would have more than [`tidewire_table::MAX_TAGS`] different tags.
+    TooManyTags,
+}
+
+/// A fast path gives up on a point. The slow path will read it again, and explain any error.
+#[derive(Debug)]
+pub struct NeedsSlowPath;
 
 impl<'a> RowBuilder<'a> {
     pub fn new(
@@ -119,25 +102,22 @@ impl<'a> RowBuilder<'a> {
         target: Target<'a>,
     ) -> Self {
         Self {
-            heads,
             target,
-            space: heads.space(wire_format, target.database, target.policy),
             batch,
-            shapes: Vec::new(),
-            names: HashMap::new(),
-            latest: None,
-            head: 0,
-            new: Vec::new(),
-            ordered: Vec::new(),
-            text: Vec::new(),
-            key: Vec::new(),
-            given: Vec::new(),
-            waiting: Vec::new(),
-            point: 0,
-            next: 0,
-            cells_left: MAX_BATCH_CELLS,
-            clock: Clock::default(),
             report: Report::default(),
+            clock: Clock::default(),
+            point: CurrentPoint::default(),
+            cells_left: MAX_BATCH_CELLS,
+            shapes: Vec::new(),
+            shape_by_measurement: HashMap::new(),
+            previous_shape: None,
+            heads,
+            namespace: heads.namespace(wire_format, target.database, target.policy),
+            previous_head: 0,
+            new_heads: Vec::new(),
+            new_aliases: Vec::new(),
+            new_head_text: Vec::new(),
+            lookup_key: Vec::new(),
         }
     }
 
@@ -147,367 +127,221 @@ impl<'a> RowBuilder<'a> {
         self.cells_left < 0
     }
 
-    /// Returns the rows so far, and continues with an empty batch.
+    /// Returns the rows so far, and continues with an empty batch. All indices of shapes and fields
+    /// become invalid.
     pub fn take(&mut self, next: Batch) -> Batch {
         self.shapes.clear();
-        self.names.clear();
-        self.given.clear();
-        (self.latest, self.cells_left) = (None, MAX_BATCH_CELLS);
+        self.shape_by_measurement.clear();
+        self.point.set_columns.clear();
+        self.previous_shape = None;
+        self.cells_left = MAX_BATCH_CELLS;
         std::mem::replace(&mut self.batch, next)
     }
 
-    /// The timestamp for a point without one. Each differs, since points of equal time and series would be merged.
+    /// The timestamp for a point without one. It advances by a nanosecond with each accepted point,
+    /// since points of equal time and series would be merged.
     #[inline]
     pub fn now(&self) -> i64 {
         self.target.now.saturating_add(self.report.taken as i64)
     }
 
-    /// As [`crate::Reader::set_now`].
+    /// Makes [`Self::now`] continue from `now`.
     pub fn set_now(&mut self, now: i64) {
         self.target.now = now.saturating_sub(self.report.taken as i64);
     }
 
-    /// Begins a point, or restarts the current one.
+    /// Begins a point, or restarts one that was rolled back.
     #[inline]
-    pub fn begin(&mut self) {
-        (self.point, self.next) = (self.point + 1, 0);
-        self.given.clear();
-        self.waiting.clear();
+    pub fn begin_point(&mut self) {
+        self.point.begin();
     }
 
-    /// Rolls back the values of a rejected point.
-    pub fn undo(&mut self, shape: usize) {
-        let rows = self.batch.at(self.shapes[shape].index);
-        self.given.drain(..).for_each(|column| rows.unset(column));
-        self.waiting.clear();
+    /// Removes the values that the current point has set.
+    pub fn roll_back(&mut self, shape: usize) {
+        self.row(shape).roll_back();
     }
 
-    /// The shape of a measurement by its written form. `name` decodes and validates it on a miss.
+    /// Returns the shape of a written measurement. `decode_name` is only called for a new one.
     #[inline]
-    pub fn shape<'n>(
+    pub fn resolve_shape<'n, E>(
         &mut self,
         written: &[u8],
-        name: impl FnOnce() -> Option<Cow<'n, str>>,
-    ) -> Option<usize> {
-        // Usually it is that of the previous point, or the one that followed it last time.
-        let latest = self.latest.unwrap_or(0);
-        for guess in [latest, latest + 1] {
+        decode_name: impl FnOnce() -> Result<Cow<'n, str>, E>,
+    ) -> Result<usize, E> {
+        // Usually it is the shape of the previous point, or the one that was created after that.
+        let previous = self.previous_shape.unwrap_or(0);
+        for guess in [previous, previous + 1] {
             if self.shapes.get(guess).is_some_and(|shape| *shape.measurement == *written) {
-                self.latest = Some(guess);
-                return self.latest;
+                self.previous_shape = Some(guess);
+                return Ok(guess);
             }
         }
-        let known = self.names.get(written).copied();
-        self.latest = match known {
-            Some(shape) => Some(shape),
-            None => Some(self.add_form(written, &name()?)),
+
+        let shape = match self.shape_by_measurement.get(written) {
+            Some(shape) => *shape,
+            None => self.add_shape(written, &decode_name()?),
         };
-        self.latest
+        self.previous_shape = Some(shape);
+        Ok(shape)
     }
 
-    fn add_form(&mut self, written: &[u8], name: &str) -> usize {
-        let index = self.batch.place(&self.target.table(name));
-        self.shapes.push(Shape {
-            measurement: written.into(),
-            index,
-            table: self.batch.at(index).table().id,
-            bare: None,
-            fields: Vec::new(),
-            names: HashMap::new(),
-            rows: 0,
-            columns: 0,
-        });
-        self.names.insert(written.into(), self.shapes.len() - 1);
-        self.shapes.len() - 1
+    /// Returns the shape of a measurement whose name is already decoded and valid.
+    pub fn shape_named(&mut self, written: &[u8], name: &str) -> usize {
+        let Ok(shape) = self.resolve_shape::<Infallible>(written, || Ok(name.into()));
+        shape
     }
 
+    fn add_shape(&mut self, written: &[u8], name: &str) -> usize {
+        let batch_index = self.batch.place(&self.target.table(name));
+        let table = self.batch.at(batch_index).table().id;
+        let shape = self.shapes.len();
+        self.shapes.push(Shape::new(written, batch_index, table));
+        self.shape_by_measurement.insert(written.into(), shape);
+        shape
+    }
+
+    /// Returns a writer for the values of the current point.
     #[inline]
-    pub fn row(&mut self, shape: usize) -> Row<'_> {
+    pub fn row(&mut self, shape: usize) -> RowWriter<'_> {
         let shape = &mut self.shapes[shape];
-        Row {
-            rows: self.batch.at(shape.index),
-            shape,
-            given: &mut self.given,
-            waiting: &mut self.waiting,
-            point: self.point,
-            next: &mut self.next,
-            cells_left: &mut self.cells_left,
-        }
+        let rows = self.batch.at(shape.batch_index);
+        RowWriter::new(rows, shape, &mut self.point, &mut self.cells_left)
     }
 
-    /// The fast path: if `rest` begins with the predicted tags, returns their series and their length.
+    /// Tries the head that follows the previous point's in the cache. If `rest` begins with its
+    /// tags, returns their series and their length.
     #[inline]
-    pub fn expect(&mut self, known: &HeadCache, shape: usize, rest: &[u8]) -> Option<(u32, usize)> {
-        let Shape { measurement, table, .. } = &self.shapes[shape];
-        let (head, len) = known.expect_parts(self.head + 1, self.space, measurement, rest)?;
-        (head.table == *table).then(|| {
-            self.head += 1;
-            (head.series, len)
-        })
-    }
-
-    /// Looks up the series of these written tags in the cache.
-    pub fn find(&mut self, known: &HeadCache, shape: usize, tags: &[u8]) -> Option<u32> {
-        let Shape { measurement, table, .. } = &self.shapes[shape];
-        self.key.clear();
-        self.key.extend_from_slice(measurement);
-        self.key.extend_from_slice(tags);
-        let (index, head) = known.find(self.space, &self.key)?;
-        (head.table == *table).then(|| {
-            self.head = index;
-            head.series
-        })
-    }
-
-    /// Resolves the series of these written tags. `read` parses them.
-    pub fn series<'t, T: AsRef<str> + 't>(
+    pub fn predict_series(
         &mut self,
-        known: &HeadCache,
+        cache: &HeadCache,
         shape: usize,
-        tags: &[u8],
-        read: impl FnOnce() -> Option<Vec<(T, T)>>,
-    ) -> Option<u32> {
-        if tags.is_empty()
-            && let Some(series) = self.shapes[shape].bare
-        {
-            return Some(series);
-        }
-        if let Some(series) = self.find(known, shape, tags) {
-            return Some(series);
-        }
-        let Shape { index, table, bare, .. } = &mut self.shapes[shape];
-        let tags_read = if tags.is_empty() { Vec::new() } else { read()? };
-        let rows = self.batch.at(*index);
-        if !rows.table().takes(tags_read.iter().map(|(name, _)| name.as_ref())) {
+        rest: &[u8],
+    ) -> Option<(u32, usize)> {
+        let Shape { measurement, table, .. } = &self.shapes[shape];
+        let predicted = self.previous_head + 1;
+        let (head, tags_len) = cache.match_parts(predicted, self.namespace, measurement, rest)?;
+        // A series ID only holds for the table that it was cached for.
+        if head.table != *table {
             return None;
         }
-        let series = rows.series(tags_read.iter().map(|(name, tag)| (name.as_ref(), tag.as_ref())));
-        if tags.is_empty() {
-            *bare = Some(series);
-            return Some(series);
-        }
-        let start = self.text.len();
-        self.text.extend_from_slice(&self.key);
-        let text = start..self.text.len();
-        self.new.push(NewHead { text, table: *table, series, tags: tags_read.len() as u32 });
-        Some(series)
+        self.previous_head = predicted;
+        Some((head.series, tags_len))
     }
 
-    /// Caches another spelling of a series' tags. It is not used to predict the next point.
-    pub fn add_ordered(&mut self, shape: usize, tags: &[u8], series: u32) {
+    /// Looks up the series of written tags in the cache.
+    pub fn find_series(
+        &mut self,
+        cache: &HeadCache,
+        shape: usize,
+        written_tags: &[u8],
+    ) -> Option<u32> {
         let Shape { measurement, table, .. } = &self.shapes[shape];
-        let start = self.text.len();
-        self.text.extend_from_slice(measurement);
-        self.text.extend_from_slice(tags);
-        let text = start..self.text.len();
-        self.ordered.push(NewHead { text, table: *table, series, tags: 0 });
+        self.lookup_key.clear();
+        self.lookup_key.extend_from_slice(measurement);
+        self.lookup_key.extend_from_slice(written_tags);
+
+        let (index, head) = cache.find(self.namespace, &self.lookup_key)?;
+        if head.table != *table {
+            return None;
+        }
+        self.previous_head = index;
+        Some(head.series)
+    }
+
+    /// Returns the series of written tags, and creates it if necessary. `decode_tags` yields their
+    /// names and values, and is only called if they are not cached.
+    pub fn resolve_series<T: AsRef<str>, E>(
+        &mut self,
+        cache: &HeadCache,
+        shape: usize,
+        written_tags: &[u8],
+        decode_tags: impl FnOnce() -> Result<Vec<(T, T)>, E>,
+    ) -> Result<u32, SeriesError<E>> {
+        let is_untagged = written_tags.is_empty();
+        if is_untagged && let Some(series) = self.shapes[shape].untagged_series {
+            return Ok(series);
+        }
+        if let Some(series) = self.find_series(cache, shape, written_tags) {
+            return Ok(series);
+        }
+
+        let shape = &mut self.shapes[shape];
+        let tags = if is_untagged {
+            Vec::new()
+        } else {
+            decode_tags().map_err(SeriesError::InvalidTags)?
+        };
+        let rows = self.batch.at(shape.batch_index);
+        if !rows.table().takes(tags.iter().map(|(name, _)| name.as_ref())) {
+            return Err(SeriesError::TooManyTags);
+        }
+        let series = rows.series(tags.iter().map(|(name, value)| (name.as_ref(), value.as_ref())));
+        if is_untagged {
+            shape.untagged_series = Some(series);
+            return Ok(series);
+        }
+
+        // The failed lookup has left the head in `lookup_key`.
+        let start = self.new_head_text.len();
+        self.new_head_text.extend_from_slice(&self.lookup_key);
+        let text = start..self.new_head_text.len();
+        self.new_heads.push(NewHead {
+            text,
+            table: shape.table,
+            series,
+            tag_count: tags.len() as u32,
+        });
+        Ok(series)
+    }
+
+    /// Caches another spelling of the tags of a series that was just resolved.
+    pub fn add_alias(&mut self, shape: usize, written_tags: &[u8], series: u32) {
+        let Shape { measurement, table, .. } = &self.shapes[shape];
+        let start = self.new_head_text.len();
+        self.new_head_text.extend_from_slice(measurement);
+        self.new_head_text.extend_from_slice(written_tags);
+        let text = start..self.new_head_text.len();
+        self.new_aliases.push(NewHead { text, table: *table, series, tag_count: 0 });
     }
 
     /// Whether [`Self::flush_heads`] should be called before the next point.
     #[inline]
     pub fn should_flush_heads(&self) -> bool {
-        self.new.len() >= NEW_HEADS_PER_FLUSH
+        self.new_heads.len() >= NEW_HEADS_PER_FLUSH
     }
 
     /// Adds the new heads to the cache. The caller must not hold the cache's read lock.
     pub fn flush_heads(&mut self) {
-        if !self.new.is_empty() {
-            let new = self.new.drain(..).chain(self.ordered.drain(..));
-            self.heads.add(self.space, &self.text, new);
-            self.text.clear();
+        if !self.new_heads.is_empty() {
+            let new_heads = self.new_heads.drain(..).chain(self.new_aliases.drain(..));
+            self.heads.add(self.namespace, &self.new_head_text, new_heads);
+            self.new_head_text.clear();
         }
     }
 
+    /// Accepts the current point as a row.
     #[inline]
-    pub fn end(&mut self, shape: usize, series: u32, time: i64) {
-        if !self.waiting.is_empty() {
-            self.settle(shape);
+    pub fn end_point(&mut self, shape: usize, series: u32, time: i64) {
+        if self.point.has_deferred_values() {
+            self.row(shape).set_deferred_values();
         }
+        self.batch.at(self.shapes[shape].batch_index).end(series, time);
+        self.count_rows(shape, 1);
+    }
+
+    /// Accounts for rows that were added to those of a shape. A caller that ends rows without
+    /// [`Self::end_point`] must call it.
+    #[inline]
+    pub fn count_rows(&mut self, shape: usize, row_count: u64) {
         let shape = &mut self.shapes[shape];
-        self.batch.at(shape.index).end(series, time);
-        shape.rows += 1;
-        self.cells_left -= shape.columns.max(1);
-        self.report.taken += 1;
+        shape.row_count += row_count as i64;
+        self.cells_left -= shape.column_count.max(1) * row_count as i64;
+        self.report.taken += row_count;
     }
 
-    /// Creates the columns that this point is the first to have.
-    #[cold]
-    fn settle(&mut self, shape: usize) {
-        let waiting = std::mem::take(&mut self.waiting);
-        let mut row = self.row(shape);
-        for (field, value) in waiting {
-            let value = match &value {
-                OwnedValue::Text(text) => Value::Text(text),
-                OwnedValue::Other(value) => *value,
-            };
-            let column = row.column(field, value.kind());
-            row.rows.set(column, value);
-        }
-    }
-
-    /// Counts rows that were added directly to those of a shape.
-    pub fn count_rows(&mut self, shape: usize, rows: u64) {
-        let shape = &mut self.shapes[shape];
-        shape.rows += rows as i64;
-        self.cells_left -= shape.columns.max(1) * rows as i64;
-        self.report.taken += rows;
-    }
-
-    /// Counts a row that was added directly to the batch.
-    pub fn count(&mut self, cells: usize) {
+    /// Accounts for a row that the caller has added directly to the batch.
+    pub fn count_row_without_shape(&mut self, cells: usize) {
         self.cells_left -= cells as i64;
         self.report.taken += 1;
-    }
-}
-
-/// Writes the values of one point into columns.
-#[derive(Debug)]
-pub struct Row<'i> {
-    pub rows: &'i mut Rows,
-    shape: &'i mut Shape,
-    given: &'i mut Vec<usize>,
-    waiting: &'i mut Vec<(usize, OwnedValue)>,
-    point: u64,
-    next: &'i mut usize,
-    cells_left: &'i mut i64,
-}
-
-impl Row<'_> {
-    /// The predicted field and the length of its written name, if `rest` begins with it.
-    #[inline]
-    pub fn expect(&mut self, rest: &[u8]) -> Option<(usize, usize)> {
-        let index = *self.next;
-        let name = &self.shape.fields.get(index)?.written;
-        name.begins(rest).then(|| {
-            *self.next = index + 1;
-            (index, name.len())
-        })
-    }
-
-    /// Looks up a field by its written form.
-    pub fn find(&mut self, written: &[u8]) -> Option<usize> {
-        let index = *self.shape.names.get(written)?;
-        *self.next = index + 1;
-        Some(index)
-    }
-
-    /// Resolves a field by its written form. `name` decodes and validates it on a miss.
-    pub fn field<'n>(
-        &mut self,
-        written: &[u8],
-        name: impl FnOnce() -> Option<Cow<'n, str>>,
-    ) -> Option<usize> {
-        self.find(written).or_else(|| {
-            let index = self.add_field(written, name()?);
-            *self.next = index + 1;
-            Some(index)
-        })
-    }
-
-    fn add_field(&mut self, written: &[u8], name: Cow<'_, str>) -> usize {
-        let Shape { fields, names, .. } = &mut *self.shape;
-        // One name can have several written forms.
-        let plain = [b"\0", name.as_bytes()].concat();
-        let index = *names.entry(plain.into()).or_insert_with(|| {
-            fields.push(Field {
-                written: Name::new(written),
-                first: self.rows.table().schema.read().kind(&name),
-                name: name.into(),
-                columns: [NONE; 5],
-                point: 0,
-            });
-            fields.len() - 1
-        });
-        names.insert(written.into(), index);
-        index
-    }
-
-    pub fn name(&self, field: usize) -> &str {
-        &self.shape.fields[field].name
-    }
-
-    /// Whether the current point has not set this field yet.
-    #[inline]
-    pub fn is_new(&mut self, field: usize) -> bool {
-        std::mem::replace(&mut self.shape.fields[field].point, self.point) != self.point
-    }
-
-    pub fn clear(&mut self, field: usize) {
-        self.waiting.retain(|(of, _)| *of != field);
-        let columns = self.shape.fields[field].columns;
-        columns.iter().filter(|at| **at != NONE).for_each(|column| self.rows.unset(*column));
-    }
-
-    #[inline(always)]
-    pub fn set(&mut self, field: usize, value: Value<'_>) {
-        match self.shape.fields[field].columns[value.kind() as usize] {
-            NONE => self.wait(field, value),
-            column => {
-                self.rows.set(column, value);
-                self.given.push(column);
-            }
-        }
-    }
-
-    /// Defers a value, so that a rejected point leaves no columns behind.
-    #[cold]
-    fn wait(&mut self, field: usize, value: Value<'_>) {
-        let value = match value {
-            Value::Text(text) => OwnedValue::Text(text.to_owned()),
-            Value::Float(value) => OwnedValue::Other(Value::Float(value)),
-            Value::Integer(value) => OwnedValue::Other(Value::Integer(value)),
-            Value::Unsigned(value) => OwnedValue::Other(Value::Unsigned(value)),
-            Value::Boolean(value) => OwnedValue::Other(Value::Boolean(value)),
-        };
-        self.waiting.push((field, value));
-    }
-
-    /// The index of a field's column, which is created if necessary.
-    #[inline]
-    pub fn column(&mut self, field: usize, kind: Kind) -> usize {
-        match self.shape.fields[field].columns[kind as usize] {
-            NONE => self.add_column(field, kind),
-            column => column,
-        }
-    }
-
-    /// Sets a field to a number, coerced to the field's type.
-    #[inline(always)]
-    pub fn set_number(&mut self, field: usize, number: Literal) {
-        let first = self.shape.fields[field].first;
-        self.set(field, coerce(number, || first));
-    }
-
-    #[cold]
-    fn add_column(&mut self, field: usize, kind: Kind) -> usize {
-        let Self { rows, shape, .. } = self;
-        let field = &mut shape.fields[field];
-        let column = rows.column(&field.name, kind);
-        field.columns[kind as usize] = column;
-        field.first = rows.table().schema.read().kind(&field.name);
-        // The earlier rows get nulls in the new column.
-        *self.cells_left -= shape.rows;
-        shape.columns += 1;
-        column
-    }
-}
-
-/// Coerces a number for a field whose first type is `first`. An integer stays one if the field holds integers already,
-/// or if a float cannot represent it.
-#[inline(always)]
-pub fn coerce(number: Literal, first: impl FnOnce() -> Option<Kind>) -> Value<'static> {
-    let (signed, size) = match number {
-        Literal::Float(number) => return Value::Float(number),
-        Literal::Whole(number) => (i64::try_from(number).ok(), number),
-        Literal::Negative(number) => (Some(number), number.unsigned_abs()),
-    };
-    match (first(), signed) {
-        (Some(Kind::Integer), Some(number)) => Value::Integer(number),
-        (Some(Kind::Unsigned), _) if !matches!(number, Literal::Negative(_)) => {
-            Value::Unsigned(size)
-        }
-        (_, Some(number)) if size <= MAX_EXACT_INTEGER => Value::Float(number as f64),
-        (_, Some(number)) => Value::Integer(number),
-        (_, None) => Value::Unsigned(size),
     }
 }

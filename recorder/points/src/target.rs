@@ -3,19 +3,20 @@
 use tidewire_table::{DATABASE, POLICY, TableName};
 use tidewire_text::duration::system_time_ns;
 
-use crate::json::time::of_number;
-use crate::number::Literal;
+use crate::json::time;
 
 /// Where points are written, and the defaults for what they omit.
 #[derive(Clone, Copy, Debug)]
 pub struct Target<'a> {
     pub database: &'a str,
+    /// The retention policy within the database.
     pub policy: &'a str,
-    /// The unit of timestamps in line protocol, in nanoseconds. With 0 it is inferred from the magnitude of each.
+    /// The unit of timestamps in line protocol, in nanoseconds. With 0 it is inferred from the
+    /// magnitude of each.
     pub unit: i64,
     /// The timestamp of points that have none, in nanoseconds since the Unix epoch.
     pub now: i64,
-    /// Older points are rejected.
+    /// Points before this time are rejected, since the retention policy would drop them at once.
     pub since: i64,
 }
 
@@ -31,7 +32,7 @@ impl Target<'_> {
     #[inline]
     pub(crate) fn time(&self, count: i64) -> Option<i64> {
         match self.unit {
-            0 => of_number(Literal::Negative(count)),
+            0 => time::of_integer(count),
             unit => count.checked_mul(unit),
         }
     }

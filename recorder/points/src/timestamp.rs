@@ -1,80 +1,109 @@
 //! A fast parser for ISO 8601 timestamps: `2026-05-01T12:00:00.25Z`, `2026-05-01 14:00:00+02:00`.
+//!
+//! It knows only the common spellings. The JSON and CSV readers fall back on a complete parser for
+//! others.
 
 use jiff::civil::Date;
 
+/// One second in nanoseconds.
 const SECOND: i64 = 1_000_000_000;
 
-/// Caches the date, since most timestamps are of the same day as the previous one.
+const DATE_BYTES: usize = "YYYY-MM-DD".len();
+
+/// Parses timestamps. It caches the date, since most are of the same day as the previous one.
 #[derive(Debug)]
 pub struct Clock {
-    /// A date as text, and its start in seconds since the Unix epoch.
-    day: ([u8; 10], i64),
+    cached_date: [u8; DATE_BYTES],
+    /// The start of `cached_date`, in seconds since the Unix epoch.
+    cached_midnight: i64,
 }
 
 impl Default for Clock {
     fn default() -> Self {
-        Self { day: (*b"1970-01-01", 0) }
+        Self { cached_date: *b"1970-01-01", cached_midnight: 0 }
     }
 }
 
 impl Clock {
-    /// Nanoseconds since the Unix epoch, and whether the text has a zone; without one it is read as UTC. `None` if the
-    /// text is not a timestamp in this format.
+    /// Returns nanoseconds since the Unix epoch, and whether the text has a zone; without one it is
+    /// read as UTC. Returns `None` if the text is not a timestamp in this format.
     pub fn read(&mut self, text: &[u8]) -> Option<(i64, bool)> {
-        let (day, time) = text.split_first_chunk::<10>()?;
-        let begin = self.begin(day)?;
-        let Some(([b'T' | b't' | b' ', hour @ .., b':', m1, m2], rest)) =
-            time.split_first_chunk::<6>()
-        else {
-            return time.is_empty().then_some((begin.checked_mul(SECOND)?, false));
-        };
-        let (second, rest) = match rest {
-            [b':', s1, s2, rest @ ..] => (two([*s1, *s2], 59)?, rest),
-            _ => (0, rest),
-        };
-        let seconds = begin + 3600 * two(*hour, 23)? + 60 * two([*m1, *m2], 59)? + second;
-        let (nanoseconds, zone) = match rest {
-            [b'.', rest @ ..] => {
-                let len = rest.iter().position(|byte| !byte.is_ascii_digit());
-                let (digits, zone) = rest.split_at(len.unwrap_or(rest.len()));
-                if !matches!(digits.len(), 1..=9) {
-                    return None;
-                }
-                let number = digits.iter().fold(0, |all, digit| 10 * all + i64::from(digit - b'0'));
-                (number * 10i64.pow(9 - digits.len() as u32), zone)
-            }
-            zone => (0, zone),
-        };
-        let offset = match zone {
-            [] | [b'Z' | b'z'] => 0,
-            [sign @ (b'+' | b'-'), h1, h2, b':', m1, m2] => {
-                let seconds = 3600 * two([*h1, *h2], 23)? + 60 * two([*m1, *m2], 59)?;
-                if *sign == b'-' { -seconds } else { seconds }
-            }
-            _ => return None,
-        };
-        let time = (seconds - offset).checked_mul(SECOND)?.checked_add(nanoseconds)?;
+        let (date, time_of_day) = text.split_first_chunk()?;
+        let midnight = self.midnight(date)?;
+        if time_of_day.is_empty() {
+            return Some((midnight.checked_mul(SECOND)?, false));
+        }
+
+        let (seconds, rest) = split_time_of_day(time_of_day)?;
+        let (nanoseconds, zone) = split_fraction(rest)?;
+        let utc_seconds = midnight + seconds - zone_offset(zone)?;
+        let time = utc_seconds.checked_mul(SECOND)?.checked_add(nanoseconds)?;
         Some((time, !zone.is_empty()))
     }
 
     /// The start of a day, in seconds since the Unix epoch.
     #[inline]
-    fn begin(&mut self, day: &[u8; 10]) -> Option<i64> {
-        if self.day.0 != *day {
-            let text = std::str::from_utf8(day).ok()?;
-            let is_usual = day[0].is_ascii_digit() && day[4] == b'-' && day[7] == b'-';
-            let date: Date = text.parse().ok().filter(|_| is_usual)?;
-            let since = date.duration_since(Date::constant(1970, 1, 1));
-            self.day = (*day, since.as_secs());
+    fn midnight(&mut self, date: &[u8; DATE_BYTES]) -> Option<i64> {
+        if self.cached_date != *date {
+            let is_yyyy_mm_dd = date[0].is_ascii_digit() && date[4] == b'-' && date[7] == b'-';
+            if !is_yyyy_mm_dd {
+                return None;
+            }
+            let parsed: Date = std::str::from_utf8(date).ok()?.parse().ok()?;
+            self.cached_midnight = parsed.duration_since(Date::constant(1970, 1, 1)).as_secs();
+            self.cached_date = *date;
         }
-        Some(self.day.1)
+        Some(self.cached_midnight)
     }
 }
 
-/// Parses two digits.
+/// Parses `THH:MM` or `THH:MM:SS`. Returns the seconds since midnight and the remaining text.
 #[inline]
-fn two([tens, ones]: [u8; 2], max: i64) -> Option<i64> {
-    let (tens, ones) = (tens.wrapping_sub(b'0'), ones.wrapping_sub(b'0'));
+fn split_time_of_day(text: &[u8]) -> Option<(i64, &[u8])> {
+    let [b'T' | b't' | b' ', h1, h2, b':', m1, m2, rest @ ..] = text else { return None };
+    let seconds = to_seconds([*h1, *h2], [*m1, *m2])?;
+    match rest {
+        [b':', s1, s2, rest @ ..] => Some((seconds + two_digits([*s1, *s2], 59)?, rest)),
+        _ => Some((seconds, rest)),
+    }
+}
+
+/// Parses an optional fraction of a second. Returns its nanoseconds and the remaining text.
+#[inline]
+fn split_fraction(text: &[u8]) -> Option<(i64, &[u8])> {
+    let [b'.', after_point @ ..] = text else { return Some((0, text)) };
+    let digit_count = after_point.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    if !matches!(digit_count, 1..=9) {
+        return None;
+    }
+    let (digits, rest) = after_point.split_at(digit_count);
+    let fraction = digits.iter().fold(0, |number, digit| 10 * number + i64::from(digit - b'0'));
+    Some((fraction * 10i64.pow(9 - digit_count as u32), rest))
+}
+
+/// Parses nothing, `Z` or `±HH:MM` into seconds ahead of UTC.
+#[inline]
+fn zone_offset(zone: &[u8]) -> Option<i64> {
+    match zone {
+        [] | [b'Z' | b'z'] => Some(0),
+        [sign @ (b'+' | b'-'), h1, h2, b':', m1, m2] => {
+            let seconds = to_seconds([*h1, *h2], [*m1, *m2])?;
+            Some(if *sign == b'-' { -seconds } else { seconds })
+        }
+        _ => None,
+    }
+}
+
+#[inline]
+fn to_seconds(hours: [u8; 2], minutes: [u8; 2]) -> Option<i64> {
+    Some(3600 * two_digits(hours, 23)? + 60 * two_digits(minutes, 59)?)
+}
+
+/// Parses two digits whose value must not exceed `max`.
+#[inline]
+fn two_digits([tens, ones]: [u8; 2], max: i64) -> Option<i64> {
+    let tens = tens.wrapping_sub(b'0');
+    let ones = ones.wrapping_sub(b'0');
     let number = 10 * i64::from(tens) + i64::from(ones);
     (tens < 10 && ones < 10 && number <= max).then_some(number)
 }

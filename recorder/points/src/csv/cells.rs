@@ -1,75 +1,86 @@
-//! Splits CSV into rows and cells. A quoted cell may hold anything; `""` stands for a quote.
+//! Splits CSV into rows and cells, for the slow path.
+//!
+//! A cell that begins with a quote may hold anything, including separators and line feeds, and `""`
+//! in it stands for a quote. A quote elsewhere is an ordinary character.
 
 use std::borrow::Cow;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
-    /// At this line feed.
-    Feed(usize),
-    /// It may continue in the next chunk.
-    Open,
-    /// Inside an open quote.
-    Quoted,
+pub enum RowEnd {
+    /// The row ends with the line feed at this offset.
+    LineFeed(usize),
+    /// The input ends first. The row may continue in the next chunk.
+    Unterminated,
+    /// The input ends inside a quoted cell.
+    InsideQuotes,
 }
 
 /// The end of the row that `bytes` begin with.
-pub fn end(bytes: &[u8], separator: u8) -> End {
-    let feed = memchr::memchr(b'\n', bytes);
-    if memchr::memchr(b'"', &bytes[..feed.unwrap_or(bytes.len())]).is_none() {
-        return feed.map_or(End::Open, End::Feed);
+pub fn find_row_end(bytes: &[u8], separator: u8) -> RowEnd {
+    let line_feed = memchr::memchr(b'\n', bytes);
+    if memchr::memchr(b'"', &bytes[..line_feed.unwrap_or(bytes.len())]).is_none() {
+        return line_feed.map_or(RowEnd::Unterminated, RowEnd::LineFeed);
     }
-    let mut at = 0;
+
+    // The first line has quotes, so its line feed may be inside a cell. Go cell by cell.
+    let mut offset = 0;
     loop {
-        if bytes.get(at) == Some(&b'"') {
-            let Some(after) = quoted(bytes, at) else { return End::Quoted };
-            at = after;
+        if bytes.get(offset) == Some(&b'"') {
+            let Some(after) = skip_quoted(bytes, offset) else { return RowEnd::InsideQuotes };
+            offset = after;
         }
-        match memchr::memchr2(separator, b'\n', &bytes[at..]) {
-            None => return End::Open,
-            Some(len) if bytes[at + len] == b'\n' => return End::Feed(at + len),
-            Some(len) => at += len + 1,
+        match memchr::memchr2(separator, b'\n', &bytes[offset..]) {
+            None => return RowEnd::Unterminated,
+            Some(len) if bytes[offset + len] == b'\n' => return RowEnd::LineFeed(offset + len),
+            Some(len) => offset += len + 1,
         }
     }
 }
 
-/// The offset after the quote that closes the one at `at`.
-fn quoted(bytes: &[u8], at: usize) -> Option<usize> {
-    let mut at = at + 1;
+/// The offset after the quote that closes the one at `offset`.
+fn skip_quoted(bytes: &[u8], offset: usize) -> Option<usize> {
+    let mut offset = offset + 1;
     loop {
-        at += memchr::memchr(b'"', &bytes[at..])? + 1;
-        if bytes.get(at) != Some(&b'"') {
-            return Some(at);
+        offset += memchr::memchr(b'"', &bytes[offset..])? + 1;
+        if bytes.get(offset) != Some(&b'"') {
+            return Some(offset);
         }
-        at += 1;
+        offset += 1;
     }
 }
 
-/// The cells of a row, with their offsets.
-pub fn split(row: &str, separator: u8) -> Vec<(usize, Cow<'_, str>)> {
-    let (mut cells, mut start) = (Vec::new(), 0);
-    loop {
-        let inner = if row.as_bytes().get(start) == Some(&b'"') {
-            quoted(row.as_bytes(), start).or(Some(row.len()))
+pub struct RawCell<'r> {
+    /// Where the cell begins in its row.
+    pub offset: usize,
+    /// The content without quoting.
+    pub text: Cow<'r, str>,
+}
+
+/// Splits a row into its cells. A quote that is never closed reaches to the end of the row.
+pub fn split(row: &str, separator: u8) -> Vec<RawCell<'_>> {
+    let bytes = row.as_bytes();
+    let mut cells = Vec::new();
+    let mut start = 0;
+    while start <= row.len() {
+        // A cell is an optional quoted part, followed by plain text up to the separator.
+        let is_quoted = bytes.get(start) == Some(&b'"');
+        let plain_start =
+            if is_quoted { skip_quoted(bytes, start).unwrap_or(row.len()) } else { start };
+        let plain_len = memchr::memchr(separator, &bytes[plain_start..]);
+        let end = plain_len.map_or(row.len(), |len| plain_start + len);
+        let plain = &row[plain_start..end];
+
+        let text = if is_quoted {
+            let quoted = &row[start + 1..plain_start];
+            let quoted = quoted.strip_suffix('"').unwrap_or(quoted);
+            Cow::Owned(quoted.replace("\"\"", "\"") + plain)
         } else {
-            None
+            Cow::Borrowed(plain)
         };
-        let after = inner.unwrap_or(start);
-        let len = memchr::memchr(separator, &row.as_bytes()[after..]);
-        let end = len.map_or(row.len(), |len| after + len);
-        let cell = match inner {
-            Some(after) => {
-                let text =
-                    row[start + 1..after].strip_suffix('"').unwrap_or(&row[start + 1..after]);
-                Cow::Owned(text.replace("\"\"", "\"") + &row[after..end])
-            }
-            None => Cow::Borrowed(&row[start..end]),
-        };
-        cells.push((start, cell));
-        if len.is_none() {
-            return cells;
-        }
+        cells.push(RawCell { offset: start, text });
         start = end + 1;
     }
+    cells
 }
 
 #[cfg(test)]
@@ -79,24 +90,28 @@ mod tests {
     #[test]
     fn rows_end_and_fall_into_cells_as_quotes_say() {
         for (text, end_at, cells) in [
-            ("a,b\nc", End::Feed(3), &["a", "b"][..]),
-            ("a,\n", End::Feed(2), &["a", ""]),
-            ("\n", End::Feed(0), &[""]),
-            ("\"a,b\",c\n", End::Feed(7), &["a,b", "c"]),
-            ("\"two\nlines\",\"say \"\"no\"\"\"\nx", End::Feed(24), &["two\nlines", "say \"no\""]),
-            ("5\" pipe,x\n", End::Feed(9), &["5\" pipe", "x"]),
-            ("\"a\"b,\"\"\n", End::Feed(7), &["ab", ""]),
+            ("a,b\nc", RowEnd::LineFeed(3), &["a", "b"][..]),
+            ("a,\n", RowEnd::LineFeed(2), &["a", ""]),
+            ("\n", RowEnd::LineFeed(0), &[""]),
+            ("\"a,b\",c\n", RowEnd::LineFeed(7), &["a,b", "c"]),
+            (
+                "\"two\nlines\",\"say \"\"no\"\"\"\nx",
+                RowEnd::LineFeed(24),
+                &["two\nlines", "say \"no\""],
+            ),
+            ("5\" pipe,x\n", RowEnd::LineFeed(9), &["5\" pipe", "x"]),
+            ("\"a\"b,\"\"\n", RowEnd::LineFeed(7), &["ab", ""]),
         ] {
-            let found = end(text.as_bytes(), b',');
+            let found = find_row_end(text.as_bytes(), b',');
             assert_eq!(found, end_at, "{text}");
-            let End::Feed(feed) = found else { continue };
-            let split = split(&text[..feed], b',');
-            let split: Vec<&str> = split.iter().map(|(_, cell)| &**cell).collect();
+            let RowEnd::LineFeed(line_feed) = found else { continue };
+            let split = split(&text[..line_feed], b',');
+            let split: Vec<&str> = split.iter().map(|cell| &*cell.text).collect();
             assert_eq!(split, cells, "{text}");
         }
-        assert_eq!(end(b"a,b", b','), End::Open);
-        assert_eq!(end(b"a,\"b\n", b','), End::Quoted);
-        assert_eq!(end(b"\"a\"", b','), End::Open);
-        assert_eq!(split("a;\"b", b';')[1].1, "b");
+        assert_eq!(find_row_end(b"a,b", b','), RowEnd::Unterminated);
+        assert_eq!(find_row_end(b"a,\"b\n", b','), RowEnd::InsideQuotes);
+        assert_eq!(find_row_end(b"\"a\"", b','), RowEnd::Unterminated);
+        assert_eq!(split("a;\"b", b';')[1].text, "b");
     }
 }

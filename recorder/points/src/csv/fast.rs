@@ -1,191 +1,191 @@
-//! The fast path: rows with simple quoting, and plain numbers and timestamps. It gives up at anything else.
+//! The fast path of CSV: rows with simple quoting, plain numbers and plain timestamps go straight
+//! from bytes into columns.
+//!
+//! The table's [`Layout`] says what each cell of a row is. Throughout this file, `None` means that
+//! the slow path must read the row, because it is unusual, invalid or incomplete.
 
 use tidewire_csv::{Kind, Times};
 use tidewire_table::Value;
 
-use super::layout::{Layout, Role};
+use super::layout::{CellRole, Layout};
+use super::row::{PendingRow, TagKey};
 use crate::heads::HeadCache;
 use crate::number::{self, Literal};
-use crate::protobuf::wire::{Wire, put_varint};
-use crate::row_builder::{Row, RowBuilder};
+use crate::position::skip_line_end;
+use crate::row::RowWriter;
+use crate::row_builder::RowBuilder;
 use crate::timestamp::Clock;
 
-/// Adds the row that begins at `start` and returns the next offset. `None`, with nothing added, for the slow path.
-pub fn read(
-    into: &mut RowBuilder<'_>,
-    known: &HeadCache,
+/// The common spellings of a missing number. The slow path knows more.
+const MISSING_WORDS: [&[u8]; 5] = [b"", b"nan", b"null", b"na", b"-"];
+
+/// Adds the row at `start` to the measurement `shape`, and returns the offset of the next row.
+/// After `None`, nothing has been added. `tag_key` is scratch space.
+pub fn read_row(
+    builder: &mut RowBuilder<'_>,
+    cache: &HeadCache,
     layout: &Layout,
     shape: usize,
-    key: &mut Vec<u8>,
+    tag_key: &mut TagKey,
     bytes: &[u8],
     start: usize,
 ) -> Option<usize> {
-    into.begin();
-    key.clear();
-    let mut clock = std::mem::take(&mut into.clock);
-    let read = cells(&mut into.row(shape), &mut clock, layout, key, bytes, start);
-    into.clock = clock;
-    let taken = read.and_then(|(next, time, values)| {
-        put(into, known, layout, shape, key, time, values).map(|()| next)
-    });
-    if taken.is_none() {
-        into.undo(shape);
+    builder.begin_point();
+    tag_key.clear();
+
+    // The row writer borrows the whole builder, so the clock is taken out meanwhile.
+    let mut clock = std::mem::take(&mut builder.clock);
+    let parsed = read_cells(&mut builder.row(shape), &mut clock, layout, tag_key, bytes, start);
+    builder.clock = clock;
+
+    if let Some((row, next_row)) = parsed
+        && row.commit(builder, cache, shape, &layout.tag_names, tag_key).is_ok()
+    {
+        return Some(next_row);
     }
-    taken
+    builder.roll_back(shape);
+    None
 }
 
-/// Ends a row whose values are set, if it has any. Its tags are in `key`.
-pub fn put(
-    into: &mut RowBuilder<'_>,
-    known: &HeadCache,
-    layout: &Layout,
-    shape: usize,
-    key: &[u8],
-    time: i64,
-    values: usize,
-) -> Option<()> {
-    if time < into.target.since {
-        return None;
-    }
-    if values == 0 {
-        into.report.left_out += 1;
-        return Some(());
-    }
-    let series = into.series(known, shape, key, || {
-        let mut wire = Wire::new(key);
-        let tag = |name: &'_ String| {
-            let text = std::str::from_utf8(wire.delimited().ok()?).ok()?;
-            Some((name.clone(), text.to_owned()))
-        };
-        layout.tags.iter().map(tag).collect()
-    })?;
-    into.end(shape, series, time);
-    Some(())
-}
-
-/// Reads the cells of a row. Returns the offset of the next row, the time, and the number of values.
+/// Writes the values of a row into `row`, and its tags into `tag_key`. Also returns the offset of
+/// the next row.
 #[inline]
-fn cells(
-    row: &mut Row<'_>,
+fn read_cells(
+    row: &mut RowWriter<'_>,
     clock: &mut Clock,
     layout: &Layout,
-    key: &mut Vec<u8>,
+    tag_key: &mut TagKey,
     bytes: &[u8],
     start: usize,
-) -> Option<(usize, i64, usize)> {
+) -> Option<(PendingRow, usize)> {
     let separator = layout.separator;
-    let (mut at, mut time, mut values) = (start, None, 0);
-    for (index, role) in layout.cells.iter().enumerate() {
+    let mut offset = start;
+    let mut row_time = None;
+    let mut value_count = 0;
+    for (index, role) in layout.roles.iter().enumerate() {
         if index > 0 {
-            if *bytes.get(at)? != separator {
+            if *bytes.get(offset)? != separator {
                 return None;
             }
-            at += 1;
+            offset += 1;
         }
-        match role {
-            Role::Field(field, Some(Kind::Number)) => {
-                let (number, end) = number(bytes, at, separator)?;
+
+        offset = match role {
+            CellRole::Field { field, kind: Some(Kind::Number) } => {
+                let (number, end) = read_number(bytes, offset, separator)?;
                 if let Some(number) = number {
-                    row.set_number(layout.indices[*field], number);
-                    values += 1;
+                    row.set_number(layout.shape_fields[*field], number);
+                    value_count += 1;
                 }
-                at = end;
+                end
             }
-            Role::Time => {
-                let (given, end) = self::time(clock, layout.times, bytes, at, separator)?;
-                if !layout.reading.accepts(given) {
+            CellRole::Field { field, kind } => {
+                let (text, end) = read_cell(bytes, offset, separator)?;
+                if !text.is_empty() {
+                    let value = text_or_boolean(text, *kind)?;
+                    row.set(layout.shape_fields[*field], value);
+                    value_count += 1;
+                }
+                end
+            }
+            CellRole::Time => {
+                let (time, end) = read_time(clock, layout.times, bytes, offset, separator)?;
+                // The slow path reads an implausible time in another unit, or rejects it.
+                if !layout.reading.accepts(time) {
                     return None;
                 }
-                (time, at) = (Some(given), end);
+                row_time = Some(time);
+                end
             }
-            Role::Tag => {
-                let (text, end) = cell(bytes, at, separator)?;
-                put_varint(key, text.len() as u64);
-                key.extend_from_slice(text);
-                at = end;
+            CellRole::Tag => {
+                let (text, end) = read_cell(bytes, offset, separator)?;
+                tag_key.push(text);
+                end
             }
-            Role::None => at = cell(bytes, at, separator)?.1,
-            Role::Field(field, kind) => {
-                let (text, end) = cell(bytes, at, separator)?;
-                at = end;
-                if text.is_empty() {
-                    continue;
-                }
-                let value = match kind {
-                    Some(Kind::Text) => Value::Text(std::str::from_utf8(text).ok()?),
-                    Some(Kind::Flag) if text.eq_ignore_ascii_case(b"true") => Value::Boolean(true),
-                    Some(Kind::Flag) if text.eq_ignore_ascii_case(b"false") => {
-                        Value::Boolean(false)
-                    }
-                    _ => return None,
-                };
-                row.set(layout.indices[*field], value);
-                values += 1;
+            CellRole::Skipped => {
+                let (_, end) = read_cell(bytes, offset, separator)?;
+                end
             }
-        }
+        };
     }
-    let next = match (bytes.get(at)?, bytes.get(at + 1)) {
-        (b'\n', _) => at + 1,
-        (b'\r', Some(b'\n')) => at + 2,
-        _ => return None,
-    };
-    Some((next, time?, values))
+
+    let next_row = skip_line_end(bytes, offset)?;
+    Some((PendingRow { time: row_time?, value_count }, next_row))
 }
 
-/// A cell's trimmed content, and the offset after the cell. `None` if its quotes hold a quote or a line feed.
+#[inline(always)]
+fn text_or_boolean(text: &[u8], kind: Option<Kind>) -> Option<Value<'_>> {
+    match kind? {
+        Kind::Text => std::str::from_utf8(text).ok().map(Value::Text),
+        Kind::Flag if text.eq_ignore_ascii_case(b"true") => Some(Value::Boolean(true)),
+        Kind::Flag if text.eq_ignore_ascii_case(b"false") => Some(Value::Boolean(false)),
+        _ => None,
+    }
+}
+
+/// A cell's trimmed content, and the offset after the cell. `None` if its quotes hold a quote or a
+/// line feed.
 #[inline]
-fn cell(bytes: &[u8], at: usize, separator: u8) -> Option<(&[u8], usize)> {
-    let rest = bytes.get(at..)?;
+fn read_cell(bytes: &[u8], offset: usize, separator: u8) -> Option<(&[u8], usize)> {
+    let rest = bytes.get(offset..)?;
     if let [b'"', inner @ ..] = rest {
         let len = inner.iter().position(|byte| matches!(byte, b'"' | b'\n'))?;
-        let is_end = inner[len] == b'"' && inner.get(len + 1) != Some(&b'"');
-        return is_end.then(|| (inner[..len].trim_ascii(), at + len + 2));
+        let is_closed = inner[len] == b'"' && inner.get(len + 1) != Some(&b'"');
+        return is_closed.then(|| (inner[..len].trim_ascii(), offset + len + 2));
     }
+
     let is_end = |byte: &u8| *byte == separator || matches!(byte, b'\n' | b'\r' | b'"');
     let len = rest.iter().position(is_end)?;
-    (rest[len] != b'"').then(|| (rest[..len].trim_ascii(), at + len))
+    (rest[len] != b'"').then(|| (rest[..len].trim_ascii(), offset + len))
 }
 
-/// A number or null, and the offset after the cell.
+/// Reads a cell of a numeric column. Returns its number, unless that is missing, and the offset
+/// after the cell.
 #[inline]
-fn number(bytes: &[u8], mut at: usize, separator: u8) -> Option<(Option<Literal>, usize)> {
+fn read_number(bytes: &[u8], mut offset: usize, separator: u8) -> Option<(Option<Literal>, usize)> {
     let is_end = |byte: u8| byte == separator || matches!(byte, b'\n' | b'\r');
-    while *bytes.get(at)? == b' ' && separator != b' ' {
-        at += 1;
+    while *bytes.get(offset)? == b' ' && separator != b' ' {
+        offset += 1;
     }
-    let first = bytes[at];
+    let first = bytes[offset];
     if is_end(first) {
-        return Some((None, at));
+        return Some((None, offset));
     }
-    if first.is_ascii_digit() || first == b'-' && !is_end(*bytes.get(at + 1)?) {
-        let (number, end) = number::json(bytes, at)?;
+
+    // A minus on its own stands for a missing number.
+    if first.is_ascii_digit() || (first == b'-' && !is_end(*bytes.get(offset + 1)?)) {
+        let (number, end) = number::json(bytes, offset)?;
         return is_end(*bytes.get(end)?).then_some((Some(number), end));
     }
-    let (cell, end) = cell(bytes, at, separator)?;
+
+    let (cell, end) = read_cell(bytes, offset, separator)?;
     if first == b'"' && cell.first().is_some_and(u8::is_ascii_digit) {
-        let (number, quote) = number::json(bytes, at + 1)?;
-        return (quote + 1 == end).then_some((Some(number), end));
+        let (number, number_end) = number::json(bytes, offset + 1)?;
+        let fills_quotes = number_end + 1 == end;
+        return fills_quotes.then_some((Some(number), end));
     }
-    let is_none =
-        [&b""[..], b"nan", b"null", b"na", b"-"].iter().any(|none| cell.eq_ignore_ascii_case(none));
-    is_none.then_some((None, end))
+
+    let is_missing = MISSING_WORDS.iter().any(|word| cell.eq_ignore_ascii_case(word));
+    is_missing.then_some((None, end))
 }
 
+/// Reads the time cell. Returns nanoseconds since the Unix epoch, and the offset after the cell.
 #[inline]
-fn time(
+fn read_time(
     clock: &mut Clock,
     times: Times,
     bytes: &[u8],
-    at: usize,
+    offset: usize,
     separator: u8,
 ) -> Option<(i64, usize)> {
     match times {
         Times::Iso => {
-            let (cell, end) = cell(bytes, at, separator)?;
-            Some((clock.read(cell)?.0, end))
+            let (cell, end) = read_cell(bytes, offset, separator)?;
+            let (time, _has_zone) = clock.read(cell)?;
+            Some((time, end))
         }
         Times::Since(unit) => {
-            let (time, end) = number::since(bytes, at, unit)?;
+            let (time, end) = number::epoch_time(bytes, offset, unit)?;
             let next = *bytes.get(end)?;
             (next == separator || matches!(next, b'\n' | b'\r')).then_some((time, end))
         }

@@ -1,220 +1,202 @@
-//! Detects the roles of a table's columns.
+//! The layout of a CSV table: which cell of a row is the time, a tag or a field.
+//!
+//! `tidewire_csv` detects the dialect, the time and the types. Its *columns* do not include the
+//! time, so a column's index differs from its *place*, which is the index of its cell in a row.
+//! This file divides these columns into tags and fields, and binds the fields to a batch.
 
-use std::borrow::Cow;
-
-use tidewire_csv::{Column, Kind, Reading, Times, text};
+use tidewire_csv::{Column, Kind, Reading, Times};
 use tidewire_table::DecimalType;
 
-use super::DETECTION_BYTES;
-use super::options::{CsvOptions, explain};
+use super::options::{CsvOptions, to_point_error};
 use crate::PointError;
-use crate::row_builder::{NameError, RowBuilder, check};
+use crate::row_builder::{NameError, RowBuilder, check_column_name};
+
+/// A column of this name holds the collection point, and is always a tag.
+const COLLECTION_POINT_COLUMN: &str = "point";
 
 /// How the rows of a table become points.
 #[derive(Debug)]
 pub struct Layout {
+    /// What `tidewire_csv` has detected. It also parses the rows of the slow path.
     pub reading: Reading,
     measurement: String,
     pub separator: u8,
     /// How times are written.
     pub times: Times,
     /// The role of each cell of a row.
-    pub cells: Vec<Role>,
-    fields: Vec<String>,
+    pub roles: Vec<CellRole>,
+    field_names: Vec<String>,
     /// The tags' names, in the order of their cells.
-    pub tags: Vec<String>,
-    /// The shape of the rows, and the index of each field in it.
+    pub tag_names: Vec<String>,
+    /// Indices into `field_names` of the fields that are declared as exact decimals.
+    exact_fields: Vec<usize>,
+
+    /// The row builder's index for the measurement, once [`Self::bind`] has run for the current
+    /// batch.
     pub shape: Option<usize>,
-    pub indices: Vec<usize>,
-    /// The fields that are declared as exact decimals.
-    exact: Vec<usize>,
-    /// For each field that is a decimal, its index in the batch.
-    pub decimals: Vec<Option<usize>>,
+    /// The row builder's index for each of `field_names`.
+    pub shape_fields: Vec<usize>,
+    /// The batch's decimal column for each of `field_names` that is stored as decimals.
+    pub decimal_columns: Vec<Option<usize>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    /// Ignored.
-    None,
+pub enum CellRole {
+    /// The cell is unused, or part of a time that only the slow path can read.
+    Skipped,
     Time,
     Tag,
-    /// The value of a field. Without a type, it is inferred for each cell.
-    Field(usize, Option<Kind>),
-}
-
-pub enum Detection {
-    /// The layout, and the offset of the first row.
-    Layout(Layout, usize),
-    /// The same for transcoded input, with the decoded text.
-    Text(Layout, Vec<u8>, usize),
-    /// More input is needed.
-    More,
-}
-
-impl Detection {
-    /// Declares columns as exact decimals.
-    pub fn with_exact(mut self, columns: &[String]) -> Result<Self, PointError> {
-        let (Self::Layout(layout, _) | Self::Text(layout, ..)) = &mut self else { return Ok(self) };
-        for name in columns {
-            let role = layout
-                .reading
-                .column(name)
-                .map(|at| layout.cells[layout.reading.columns()[at].place()]);
-            let Some(Role::Field(field, None | Some(Kind::Number))) = role else {
-                let fields = layout.fields.join("`, `");
-                return Err(PointError::new(format!(
-                    "`exact={name}`: this is no column of numbers; the fields are `{fields}`"
-                )));
-            };
-            layout.exact.push(field);
-        }
-        Ok(self)
-    }
+    Field {
+        /// An index into [`Layout::field_names`].
+        field: usize,
+        /// The column's type. If detection saw no value, it is inferred for each cell.
+        kind: Option<Kind>,
+    },
 }
 
 impl Layout {
-    /// Detects the layout from the first bytes of a table, or from all of them if they are the `last`.
-    pub fn find(options: &CsvOptions, bytes: &[u8], last: bool) -> Result<Detection, PointError> {
-        let measurement = &options.measurement;
-        if measurement.is_empty() || measurement.contains('\0') {
-            return Err(PointError::new("say which table the rows go to: `measurement=NAME`"));
+    /// Detects the layout from whole lines of UTF-8 at the start of a table.
+    pub fn new(options: &CsvOptions, text: &[u8]) -> Result<Self, PointError> {
+        let mut reading = Reading::find(text, &options.reading()).map_err(to_point_error)?;
+        let tag_columns = find_tag_columns(&reading, &options.tags)?;
+        for column in &tag_columns {
+            reading.take_as_tag(*column);
         }
-        // UTF-16 has zeros; some old programs end lines with CR alone.
-        let first = &bytes[..bytes.len().min(DETECTION_BYTES)];
-        let is_plain = options.encoding.is_empty()
-            && !first.starts_with(b"\xff\xfe")
-            && !first.starts_with(b"\xfe\xff")
-            && !first[..first.len().min(4)].contains(&0)
-            && (first.contains(&b'\n') || !first.contains(&b'\r'));
-        if !is_plain {
-            if !last {
-                return Ok(Detection::More);
-            }
-            let text = text(bytes, &options.reading()).map_err(|error| invalid(&error))?;
-            let layout = Self::of(options, &text)?;
-            let at = begin(&text, layout.reading.skip());
-            return Ok(Detection::Text(layout, text, at));
-        }
-        if bytes.len() >= DETECTION_BYTES
-            && let Some(feed) = memchr::memrchr(b'\n', first)
-            && let Ok(layout) = Self::of(options, &bytes[..=feed])
-            && layout.is_certain()
-        {
-            let at = begin(bytes, layout.reading.skip());
-            return Ok(Detection::Layout(layout, at));
-        }
-        if !last {
-            return Ok(Detection::More);
-        }
-        let layout = Self::of(options, bytes)?;
-        let at = begin(bytes, layout.reading.skip());
-        Ok(Detection::Layout(layout, at))
-    }
 
-    /// Whether further rows cannot change it.
-    fn is_certain(&self) -> bool {
-        self.times != Times::Other
-            && (self.separator == b',' || self.reading.decimal() == Some('.'))
-    }
-
-    fn of(options: &CsvOptions, text: &[u8]) -> Result<Self, PointError> {
-        let mut reading =
-            Reading::find(text, &options.reading()).map_err(|error| invalid(&error))?;
-        let mut tags = Vec::new();
-        for name in &options.tags {
-            tags.push(reading.column(name).ok_or_else(|| {
-                let names = reading.columns().iter().map(|column| column.name.as_str());
-                let there = names.collect::<Vec<_>>().join("`, `");
-                PointError::new(format!(
-                    "`tags={name}`: there is no such column; there are `{there}`"
-                ))
-            })?);
-        }
-        let is_point = |column: &Column| column.name.trim().eq_ignore_ascii_case("point");
-        tags.extend(reading.columns().iter().position(is_point));
-        tags.iter().for_each(|column| reading.take_as_tag(*column));
-        let (time, times) = reading.times();
+        let (time_cell, times) = reading.times();
         let mut layout = Self {
             measurement: options.measurement.clone(),
             separator: reading.separator(),
             times,
-            cells: vec![Role::None; reading.width()],
-            fields: Vec::new(),
-            tags: Vec::new(),
+            roles: vec![CellRole::Skipped; reading.width()],
+            field_names: Vec::new(),
+            tag_names: Vec::new(),
+            exact_fields: Vec::new(),
             shape: None,
-            indices: Vec::new(),
-            exact: Vec::new(),
-            decimals: Vec::new(),
+            shape_fields: Vec::new(),
+            decimal_columns: Vec::new(),
             reading,
         };
         if times != Times::Other {
-            layout.cells[time] = Role::Time;
+            layout.roles[time_cell] = CellRole::Time;
         }
-        let names = layout.reading.names().into_iter();
-        for (at, (column, name)) in layout.reading.columns().iter().zip(names).enumerate() {
-            check(name).map_err(|why| {
-                let reason = match why {
-                    NameError::Empty => "this is not a valid name for a column",
-                    NameError::Time => {
-                        "each row has a time of its own: rename this column, or take the time \
-                         from it with `time=`"
-                    }
-                };
-                PointError { member: Some(column.name.clone()), ..PointError::new(reason) }
-            })?;
-            layout.cells[column.place()] = if tags.contains(&at) {
-                layout.tags.push(name.to_owned());
-                Role::Tag
-            } else {
-                layout.fields.push(name.to_owned());
-                let kind = (!column.is_empty() || column.kind == Kind::Text).then_some(column.kind);
-                Role::Field(layout.fields.len() - 1, kind)
-            };
-        }
-        if layout.fields.is_empty() {
-            let reason = "no column is left for values: all are times or tags";
-            return Err(PointError::new(reason));
-        }
+        layout.assign_tags_and_fields(&tag_columns)?;
         Ok(layout)
     }
 
-    /// Resolves the fields in a new batch.
-    pub fn prepare(&mut self, into: &mut RowBuilder<'_>) -> usize {
-        // The same tags under other names are another series.
-        let written =
-            [&self.measurement, &self.tags.join("\0")].map(|part| part.as_str()).join("\0");
-        let shape = into.shape(written.as_bytes(), || Some(Cow::Borrowed(&self.measurement)));
-        let shape = shape.unwrap_or_default();
-        let mut row = into.row(shape);
-        let index = |name: &String| row.field(name.as_bytes(), || Some(Cow::Borrowed(name)));
-        self.indices = self.fields.iter().map(index).map(Option::unwrap_or_default).collect();
-        let table = into.row(shape).rows.table().clone();
-        into.batch.fetch_columns(&table, self.fields.iter().map(String::as_str));
-        let rows = into.row(shape).rows;
-        let decimal = |(at, name): (usize, &String)| {
-            let declared = self.exact.contains(&at).then_some(DecimalType::ANY);
-            let ty = declared.or(table.schema.read().decimal(name))?;
-            Some(rows.decimal_column(name, ty))
-        };
-        self.decimals = self.fields.iter().enumerate().map(decimal).collect();
+    fn assign_tags_and_fields(&mut self, tag_columns: &[usize]) -> Result<(), PointError> {
+        let names = self.reading.names();
+        for (index, (column, name)) in self.reading.columns().iter().zip(names).enumerate() {
+            check_column_name(name).map_err(|error| invalid_name(column, error))?;
+            if tag_columns.contains(&index) {
+                self.roles[column.place()] = CellRole::Tag;
+                self.tag_names.push(name.to_owned());
+            } else {
+                let is_kind_known = !column.is_empty() || column.kind == Kind::Text;
+                let kind = is_kind_known.then_some(column.kind);
+                self.roles[column.place()] =
+                    CellRole::Field { field: self.field_names.len(), kind };
+                self.field_names.push(name.to_owned());
+            }
+        }
+
+        if self.field_names.is_empty() {
+            return Err(PointError::new("no column is left for values: all are times or tags"));
+        }
+        Ok(())
+    }
+
+    /// Whether further rows cannot change how times and decimal signs are read.
+    pub fn is_certain(&self) -> bool {
+        self.times != Times::Other
+            && (self.separator == b',' || self.reading.decimal() == Some('.'))
+    }
+
+    /// Declares columns as exact decimals.
+    pub fn declare_exact(&mut self, column_names: &[String]) -> Result<(), PointError> {
+        for name in column_names {
+            let Some(field) = self.numeric_field(name) else {
+                let fields = self.field_names.join("`, `");
+                return Err(PointError::new(format!(
+                    "`exact={name}`: this is no column of numbers; the fields are `{fields}`"
+                )));
+            };
+            self.exact_fields.push(field);
+        }
+        Ok(())
+    }
+
+    /// Returns the field of a column, if it may hold numbers.
+    fn numeric_field(&self, column_name: &str) -> Option<usize> {
+        let column = &self.reading.columns()[self.reading.column(column_name)?];
+        match self.roles[column.place()] {
+            CellRole::Field { field, kind: None | Some(Kind::Number) } => Some(field),
+            _ => None,
+        }
+    }
+
+    /// Resolves the measurement and the fields in a new batch, and returns the new `shape`.
+    pub fn bind(&mut self, builder: &mut RowBuilder<'_>) -> usize {
+        // A row's key in the series cache has only the values of its tags. The same values under
+        // other names are another series, so the names go into the key of the measurement.
+        let key = format!("{}\0{}", self.measurement, self.tag_names.join("\0"));
+        let shape = builder.shape_named(key.as_bytes(), &self.measurement);
         self.shape = Some(shape);
+
+        let mut row = builder.row(shape);
+        self.shape_fields.clear();
+        for name in &self.field_names {
+            self.shape_fields.push(row.field_named(name.as_bytes(), name));
+        }
+
+        // Another recorder may have one of the fields as decimals.
+        let table = row.rows.table().clone();
+        builder.batch.fetch_columns(&table, self.field_names.iter().map(String::as_str));
+
+        let rows = builder.row(shape).rows;
+        self.decimal_columns.clear();
+        for (field, name) in self.field_names.iter().enumerate() {
+            let declared = self.exact_fields.contains(&field).then_some(DecimalType::ANY);
+            let stored = table.schema.read().decimal(name);
+            let column =
+                declared.or(stored).map(|decimal_type| rows.decimal_column(name, decimal_type));
+            self.decimal_columns.push(column);
+        }
         shape
     }
-}
 
-/// The offset after this many lines.
-fn begin(text: &[u8], lines: u64) -> usize {
-    match lines.checked_sub(1) {
-        Some(before) => {
-            let feed = memchr::memchr_iter(b'\n', text).nth(before as usize);
-            feed.map_or(text.len(), |feed| feed + 1)
-        }
-        None if text.starts_with(b"\xef\xbb\xbf") => 3,
-        None => 0,
+    pub fn has_decimals(&self) -> bool {
+        self.decimal_columns.iter().any(Option::is_some)
     }
 }
 
-fn invalid(error: &tidewire_csv::CsvError) -> PointError {
-    let (line, reason) = explain(error);
-    PointError { line, ..PointError::new(reason) }
+/// Returns the indices of the columns that the user has named as tags, and of the collection point.
+fn find_tag_columns(reading: &Reading, tag_names: &[String]) -> Result<Vec<usize>, PointError> {
+    let mut tag_columns = Vec::new();
+    for name in tag_names {
+        let Some(column) = reading.column(name) else {
+            let names = reading.columns().iter().map(|column| column.name.as_str());
+            let available = names.collect::<Vec<_>>().join("`, `");
+            return Err(PointError::new(format!(
+                "`tags={name}`: there is no such column; there are `{available}`"
+            )));
+        };
+        tag_columns.push(column);
+    }
+
+    let is_collection_point =
+        |column: &Column| column.name.trim().eq_ignore_ascii_case(COLLECTION_POINT_COLUMN);
+    tag_columns.extend(reading.columns().iter().position(is_collection_point));
+    Ok(tag_columns)
+}
+
+fn invalid_name(column: &Column, error: NameError) -> PointError {
+    let reason = match error {
+        NameError::EmptyOrNul => "this is not a valid name for a column",
+        NameError::Time => {
+            "each row has a time of its own: rename this column, or take the time from it with \
+             `time=`"
+        }
+    };
+    PointError { member: Some(column.name.clone()), ..PointError::new(reason) }
 }

@@ -1,193 +1,221 @@
-//! Rows of a CSV table as points.
+//! Reads the rows of a CSV table as points, from chunks that may end anywhere.
 //!
-//! `layout` detects the columns from the table's beginning. `fast` reads plain rows straight into columns; `slow`
-//! reads all others, and explains their errors.
+//! The reader first waits for enough input to `detect` the table's `layout`: which cells are the
+//! time, tags and fields. Then `fast` reads plain rows straight into columns, while `slow` reads
+//! all others and explains their errors. A *shape* is the row builder's index for the measurement.
 
 mod cells;
+mod detect;
 mod fast;
+mod footer;
 mod layout;
 mod options;
+mod row;
 mod slow;
 
 use parking_lot::RwLockReadGuard;
 use tidewire_table::Batch;
 
 use crate::heads::WireFormat;
-use crate::position::RetryBudget;
+use crate::retry::RetryBudget;
 use crate::row_builder::RowBuilder;
 use crate::{Heads, PointError, Report, Target};
-use layout::{Detection, Layout};
+use detect::{DETECTION_BYTES, Detection, detect};
+use footer::PossibleFooter;
+use layout::Layout;
+use row::TagKey;
 
 pub use options::CsvOptions;
 
-/// The layout is detected from this many bytes, if they suffice.
-const DETECTION_BYTES: usize = 16 << 10;
-
 #[derive(Debug)]
-pub struct Csv<'a> {
-    pub into: RowBuilder<'a>,
+pub struct CsvReader<'a> {
+    pub builder: RowBuilder<'a>,
     options: CsvOptions,
     /// The columns that are declared as exact decimals.
-    pub exact: Vec<String>,
+    pub exact_columns: Vec<String>,
     layout: Option<Layout>,
-    /// The table cannot be read.
+    /// Whether detection has failed, after which all input is discarded.
     has_failed: bool,
-    /// The layout can only be detected from the whole table.
-    needs_all: bool,
-    /// The line that comes next, from 1.
-    line: u64,
-    waiting: RetryBudget,
-    /// Bytes that were searched in vain for a closing quote.
-    scanned: usize,
-    /// The tags of a row, each prefixed with its length.
-    key: Vec<u8>,
-    /// Transcoded text, and how far it has been read.
-    text: Option<(Vec<u8>, usize)>,
-    /// Lines that are not rows, which are errors only if rows follow: the first few, and their number.
-    trailing_errors: (Vec<PointError>, u64),
+    /// Whether the layout can only be detected from the whole table.
+    needs_whole_table: bool,
+    transcoded: Option<TranscodedTable>,
+    /// The number of the next line, from 1.
+    line_number: u64,
+    retries: RetryBudget,
+    /// How many bytes were searched in vain for a closing quote.
+    unclosed_quote_bytes: usize,
+    /// Scratch space for the tags of a row.
+    tag_key: TagKey,
+    footer: PossibleFooter,
 }
 
-impl<'a> Csv<'a> {
+/// A whole table that was converted to UTF-8. It is read in place of the caller's bytes.
+#[derive(Debug)]
+struct TranscodedTable {
+    text: Vec<u8>,
+    /// The offset of the first unread row.
+    offset: usize,
+}
+
+impl<'a> CsvReader<'a> {
     pub fn new(options: &CsvOptions, heads: &'a Heads, batch: Batch, target: Target<'a>) -> Self {
         Self {
-            into: RowBuilder::new(heads, WireFormat::Csv, batch, target),
+            builder: RowBuilder::new(heads, WireFormat::Csv, batch, target),
             options: options.clone(),
-            exact: Vec::new(),
+            exact_columns: Vec::new(),
             layout: None,
             has_failed: false,
-            needs_all: false,
-            line: 1,
-            waiting: RetryBudget::default(),
-            scanned: 0,
-            key: Vec::new(),
-            text: None,
-            trailing_errors: Default::default(),
+            needs_whole_table: false,
+            transcoded: None,
+            line_number: 1,
+            retries: RetryBudget::default(),
+            unclosed_quote_bytes: 0,
+            tag_key: TagKey::default(),
+            footer: PossibleFooter::default(),
         }
     }
 
-    pub fn read(&mut self, bytes: &[u8], last: bool) -> usize {
-        if let Some((text, at)) = self.text.take() {
-            let used = self.read_rows(&text[at..], true);
-            self.text = Some((text, at + used));
+    /// Reads complete rows and returns the number of bytes consumed. The caller passes the rest
+    /// again.
+    pub fn read(&mut self, bytes: &[u8], is_last: bool) -> usize {
+        if let Some(table) = self.transcoded.take() {
+            self.read_transcoded(table);
             return bytes.len();
         }
         if self.has_failed {
             return bytes.len();
         }
         if self.layout.is_some() {
-            return self.read_rows(bytes, last);
+            return self.read_rows(bytes, is_last);
         }
-        if bytes.is_empty() || !last && (self.needs_all || bytes.len() < DETECTION_BYTES) {
+
+        let wants_more = self.needs_whole_table || bytes.len() < DETECTION_BYTES;
+        if bytes.is_empty() || (wants_more && !is_last) {
             return 0;
         }
-        match Layout::find(&self.options, bytes, last)
-            .and_then(|found| found.with_exact(&self.exact))
-        {
-            Ok(Detection::Layout(layout, at)) => {
-                self.begin(layout);
-                at + self.read_rows(&bytes[at..], last)
-            }
-            Ok(Detection::Text(layout, text, at)) => {
-                self.begin(layout);
-                self.text = Some((text, at));
-                self.read(bytes, last)
-            }
-            Ok(Detection::More) => {
-                self.needs_all = true;
-                0
-            }
-            Err(point_error) => {
-                self.into.report.point_error(|| point_error);
+        match self.detect_and_read(bytes, is_last) {
+            Ok(consumed) => consumed,
+            Err(error) => {
+                self.builder.report.refuse_point(|| error);
                 self.has_failed = true;
                 bytes.len()
             }
         }
     }
 
-    fn begin(&mut self, layout: Layout) {
-        self.line = layout.reading.skip() + 1;
+    /// Detects the layout and reads the first rows. Returns the number of bytes consumed.
+    fn detect_and_read(&mut self, bytes: &[u8], is_last: bool) -> Result<usize, PointError> {
+        let Some(detection) = detect(&self.options, bytes, is_last)? else {
+            self.needs_whole_table = true;
+            return Ok(0);
+        };
+        let Detection { mut layout, transcoded, first_row } = detection;
+        layout.declare_exact(&self.exact_columns)?;
+        self.line_number = layout.reading.skip() + 1;
         self.layout = Some(layout);
+
+        if let Some(text) = transcoded {
+            self.read_transcoded(TranscodedTable { text, offset: first_row });
+            return Ok(bytes.len());
+        }
+        Ok(first_row + self.read_rows(&bytes[first_row..], is_last))
+    }
+
+    /// Reads until the batch is full, and keeps the rest of the table for the next call.
+    fn read_transcoded(&mut self, mut table: TranscodedTable) {
+        table.offset += self.read_rows(&table.text[table.offset..], true);
+        self.transcoded = Some(table);
     }
 
     pub fn is_full(&self) -> bool {
-        self.into.is_full()
+        self.builder.is_full()
     }
 
     pub fn take(&mut self, next: Batch) -> Batch {
+        // The layout must be bound to the next batch anew.
         if let Some(layout) = &mut self.layout {
             layout.shape = None;
         }
-        self.into.take(next)
+        self.builder.take(next)
     }
 
+    /// What was ambiguous in the table, and how it was read.
     pub fn notes(&self) -> Vec<String> {
         let Some(Layout { reading, .. }) = &self.layout else { return Vec::new() };
         [reading.notes(), reading.guesses().to_vec()].concat()
     }
 
     pub fn end(self) -> (Batch, Report) {
-        (self.into.batch, self.into.report)
+        (self.builder.batch, self.builder.report)
     }
 
     /// Reads rows and returns the number of bytes consumed.
-    fn read_rows(&mut self, bytes: &[u8], last: bool) -> usize {
+    fn read_rows(&mut self, bytes: &[u8], is_last: bool) -> usize {
+        if !self.retries.should_retry(bytes, b'\n', is_last) {
+            return 0;
+        }
+
+        // The layout is taken out so that it can be borrowed beside `self`.
         let Some(mut layout) = self.layout.take() else { return bytes.len() };
-        let mut at = 0;
-        if self.waiting.should_retry(bytes, b'\n', last) {
-            while !self.is_full() {
-                let shape = match layout.shape {
-                    Some(shape) => shape,
-                    None => layout.prepare(&mut self.into),
-                };
-                if layout.decimals.iter().all(Option::is_none) {
-                    at = self.read_fast(&layout, shape, bytes, at);
-                } else if self.into.should_flush_heads() {
-                    self.into.flush_heads();
-                }
-                if self.is_full() || at == bytes.len() {
-                    break;
-                }
-                match self.read_slow(&mut layout, shape, &bytes[at..], last) {
-                    Some(len) => at += len,
-                    None => break,
-                }
+        let mut offset = 0;
+        while !self.is_full() {
+            let shape = match layout.shape {
+                Some(shape) => shape,
+                None => layout.bind(&mut self.builder),
+            };
+
+            // Only the slow path reads decimals. It does not flush new heads by itself.
+            if !layout.has_decimals() {
+                offset = self.read_fast(&layout, shape, bytes, offset);
+            } else if self.builder.should_flush_heads() {
+                self.builder.flush_heads();
+            }
+            if self.is_full() || offset == bytes.len() {
+                break;
+            }
+
+            match self.read_slow(&mut layout, shape, &bytes[offset..], is_last) {
+                Some(len) => offset += len,
+                None => break,
             }
         }
         self.layout = Some(layout);
-        at
+        offset
     }
 
-    /// Reads rows from `at` on until one needs the slow path, and returns its offset.
-    fn read_fast(&mut self, layout: &Layout, shape: usize, bytes: &[u8], mut at: usize) -> usize {
-        let heads = self.into.heads;
+    /// Reads rows from `offset` on until one needs the slow path, and returns its offset.
+    fn read_fast(
+        &mut self,
+        layout: &Layout,
+        shape: usize,
+        bytes: &[u8],
+        mut offset: usize,
+    ) -> usize {
+        let Self { builder, tag_key, .. } = self;
+        let heads = builder.heads;
         loop {
-            let mut known = heads.known.read();
-            let is_usual = loop {
-                if self.is_full() || self.into.should_flush_heads() {
-                    break true;
-                }
-                match fast::read(&mut self.into, &known, layout, shape, &mut self.key, bytes, at) {
-                    Some(next) => at = next,
-                    None => break false,
-                }
-                self.line += 1;
-                if self.trailing_errors.1 > 0 {
-                    self.refuse_below();
-                }
-                RwLockReadGuard::bump(&mut known);
-            };
-            drop(known);
-            self.into.flush_heads();
-            if !is_usual || self.is_full() {
-                return at;
+            let mut cache = heads.cache.read();
+            let mut needs_slow_path = false;
+            while !builder.is_full() && !builder.should_flush_heads() {
+                let Some(next_row) =
+                    fast::read_row(builder, &cache, layout, shape, tag_key, bytes, offset)
+                else {
+                    needs_slow_path = true;
+                    break;
+                };
+                offset = next_row;
+                self.line_number += 1;
+                self.footer.refuse_held_lines(&mut builder.report);
+                // Another reader may be waiting to add to the series cache.
+                RwLockReadGuard::bump(&mut cache);
+            }
+
+            // Flushing takes the write lock.
+            drop(cache);
+            builder.flush_heads();
+            if needs_slow_path || builder.is_full() {
+                return offset;
             }
         }
-    }
-
-    /// A row has followed, so the invalid lines above it are errors.
-    fn refuse_below(&mut self) {
-        let (errors, count) = std::mem::take(&mut self.trailing_errors);
-        self.into.report.refused += count - errors.len() as u64;
-        errors.into_iter().for_each(|error| self.into.report.point_error(|| error));
     }
 }

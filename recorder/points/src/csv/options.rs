@@ -1,8 +1,14 @@
-//! Options for CSV, named like the parameters of a URL.
+//! The options for CSV, which clients give as the parameters of a URL.
+//!
+//! The errors of `tidewire_csv` suggest command-line options, so this file also rewrites those as
+//! parameters.
 
 use tidewire_csv::CsvError;
 
-/// How the rows of a CSV table become points. Only the measurement is required: empty options are detected.
+use crate::PointError;
+
+/// How the rows of a CSV table become points. Only the measurement is required: empty options are
+/// detected.
 ///
 /// ```
 /// use tidewire_points::CsvOptions;
@@ -22,8 +28,8 @@ pub struct CsvOptions {
     pub tags: Vec<String>,
     /// The column of the time, or two: date and time of day.
     pub time: Vec<String>,
-    /// `s`, `ms`, `us`, `ns`, `excel`, `day-first`, `month-first`, `year-first`, or a pattern such as
-    /// `%d/%m/%y %H:%M`.
+    /// `s`, `ms`, `us`, `ns`, `excel`, `day-first`, `month-first`, `year-first`, or a pattern such
+    /// as `%d/%m/%y %H:%M`.
     pub time_format: String,
     /// The zone of times that name none, such as `Europe/Berlin` or `+01:00`.
     pub zone: String,
@@ -40,7 +46,8 @@ pub struct CsvOptions {
 }
 
 impl CsvOptions {
-    /// Sets the option for a URL parameter; `false` if there is none. Commas separate several columns or words.
+    /// Sets the option for a URL parameter; `false` if there is none. Commas separate several
+    /// columns or words.
     pub fn set(&mut self, parameter: &str, value: &str) -> bool {
         let list = || value.split(',').map(|part| part.trim().to_owned()).collect();
         match parameter {
@@ -48,8 +55,9 @@ impl CsvOptions {
             "tags" => self.tags = list(),
             "time" => self.time = list(),
             "time-format" => self.time_format = value.to_owned(),
-            // A `+` in a URL is a space.
-            "zone" => self.zone = value.replacen(' ', "+", usize::from(value.starts_with(' '))),
+            // URL decoding turns the `+` of `+01:00` into a space.
+            "zone" if value.starts_with(' ') => self.zone = value.replacen(' ', "+", 1),
+            "zone" => self.zone = value.to_owned(),
             "decimal" => self.decimal = value.to_owned(),
             "separator" => self.separator = value.to_owned(),
             "encoding" => self.encoding = value.to_owned(),
@@ -62,7 +70,7 @@ impl CsvOptions {
 
     /// The parameter that an unknown one probably means.
     pub fn meant(parameter: &str) -> Option<&'static str> {
-        let all = [
+        let parameters = [
             "measurement",
             "tags",
             "time",
@@ -74,7 +82,7 @@ impl CsvOptions {
             "missing",
             "text",
         ];
-        tidewire_text::suggest::nearest(parameter, all)
+        tidewire_text::suggest::nearest(parameter, parameters)
     }
 
     /// The options of the parser.
@@ -92,39 +100,43 @@ impl CsvOptions {
     }
 }
 
-/// The line and the message of an error.
-pub fn explain(error: &CsvError) -> (Option<u64>, String) {
-    match error {
-        CsvError::Place { line, what, .. } => (Some(*line), as_parameters(what)),
+/// Words an error of `tidewire_csv` for a client that uses URL parameters.
+pub fn to_point_error(error: CsvError) -> PointError {
+    match &error {
+        CsvError::Place { line, what, .. } => {
+            PointError { line: Some(*line), ..PointError::new(as_parameters(what)) }
+        }
         CsvError::Option { option, value, remedy } => {
             let option = option.replace('_', "-");
-            (None, as_parameters(&format!("`{option}={value}`: {remedy}")))
+            PointError::new(as_parameters(&format!("`{option}={value}`: {remedy}")))
         }
-        other => (None, as_parameters(&other.to_string())),
+        other => PointError::new(as_parameters(&other.to_string())),
     }
 }
 
-/// Rewrites command-line options in a message as URL parameters: `` `--time-format day-first` `` becomes ``
-/// `time-format=day-first` ``.
-pub fn as_parameters(words: &str) -> String {
-    let mut parts = words.split("`--");
-    let mut out = parts.next().unwrap_or_default().to_owned();
+/// Rewrites the command-line options that a message has in backticks as URL parameters:
+/// `--time-format day-first` becomes `time-format=day-first`.
+pub fn as_parameters(message: &str) -> String {
+    let mut parts = message.split("`--");
+    let mut rewritten = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let (option, after) = part.split_once('`').unwrap_or((part, ""));
-        out.push('`');
+        let (option, text_after) = part.split_once('`').unwrap_or((part, ""));
+        rewritten.push('`');
         match option.split_once(' ') {
-            Some((name, value)) => {
-                let inner = value.strip_prefix('\'').and_then(|value| value.strip_suffix('\''));
-                // These mean something else in a URL.
-                let value = inner.unwrap_or(value).replace('%', "%25").replace('#', "%23");
-                let value = value.replace('&', "%26").replace('+', "%2B");
-                out.extend([name, "=", &value]);
-            }
-            None => out.push_str(option),
+            Some((name, value)) => rewritten.extend([name, "=", &url_value(value)]),
+            None => rewritten.push_str(option),
         }
-        out.extend(["`", after]);
+        rewritten.extend(["`", text_after]);
     }
-    out
+    rewritten
+}
+
+/// Removes the shell's quotes from a value, and escapes what means something else in a URL.
+fn url_value(shell_value: &str) -> String {
+    let unquoted = shell_value.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
+    let value = unquoted.unwrap_or(shell_value);
+    // `%` comes first, since the other escapes contain it.
+    value.replace('%', "%25").replace('#', "%23").replace('&', "%26").replace('+', "%2B")
 }
 
 #[cfg(test)]

@@ -1,186 +1,243 @@
-//! The slow path: parses any row, and explains its errors.
+//! The slow path of CSV: reads any row with the complete parser of `tidewire_csv`, and explains its
+//! errors.
+//!
+//! A *shape* is the row builder's index for the measurement. The *place* of a column is the index
+//! of its cell in a row.
 
-use tidewire_csv::Cell;
-use tidewire_table::{Decimal, MAX_TAGS, Value};
+use tidewire_csv::{Cell, Column, RowError};
+use tidewire_table::{Decimal, MAX_TAGS, Rows, Value};
 
-use super::cells::{self, End};
-use super::layout::{Layout, Role};
+use super::CsvReader;
+use super::cells::{self, RawCell, RowEnd};
+use super::layout::{CellRole, Layout};
 use super::options::as_parameters;
-use super::{Csv, fast};
+use super::row::{PendingRow, RowRejection};
 use crate::PointError;
 use crate::number::{self, Literal};
-use crate::protobuf::wire::put_varint;
+use crate::position::Position;
 use crate::report::TOO_OLD;
+use crate::retry::MAX_RESCANS;
 
 /// A quote that stays open for longer counts as never closed.
 const MAX_QUOTED_BYTES: usize = 1 << 20;
 
-/// Errors that are kept for lines below the table.
-const MAX_TRAILING_ERRORS: usize = 10;
+/// Why a row is rejected.
+struct InvalidRow {
+    /// Where in the row the error is.
+    offset: usize,
+    column_name: Option<String>,
+    reason: String,
+    /// Whether the line could be a footer, which is an error only if rows follow.
+    may_be_footer: bool,
+}
 
-impl Csv<'_> {
-    /// Reads the row that `bytes` begin with and returns its length with the line feed; `None` if it is incomplete.
+impl InvalidRow {
+    fn new(offset: usize, reason: impl Into<String>) -> Self {
+        Self { offset, column_name: None, reason: reason.into(), may_be_footer: false }
+    }
+
+    fn from_parser(error: RowError, layout: &Layout, cells: &[RawCell<'_>]) -> Self {
+        let column = layout.reading.columns().iter().find(|column| column.place() == error.cell);
+        Self {
+            offset: cell_offset(cells, error.cell),
+            column_name: column.map(|column| column.name.clone()),
+            reason: error.what,
+            may_be_footer: error.is_below,
+        }
+    }
+
+    /// Locates the error in the table, where `row` begins at the line `line_number`.
+    fn into_point_error(self, row: &[u8], line_number: u64) -> PointError {
+        let row_start = Position { line: line_number, column: 1 };
+        let Position { line, column } = row_start.after(&row[..self.offset]);
+        PointError {
+            line: Some(line),
+            column: Some(column),
+            member: self.column_name,
+            ..PointError::new(as_parameters(&self.reason))
+        }
+    }
+}
+
+impl CsvReader<'_> {
+    /// Reads the row that `bytes` begin with and returns its length with the line feed; `None` if
+    /// it is incomplete.
     pub(super) fn read_slow(
         &mut self,
         layout: &mut Layout,
         shape: usize,
         bytes: &[u8],
-        last: bool,
+        is_last: bool,
     ) -> Option<usize> {
-        let feed = memchr::memchr(b'\n', bytes);
-        // However many quotes are never closed, the search for their ends takes linear time.
-        let found = match feed {
-            Some(feed) if self.scanned > 8 * bytes.len() => {
-                cells::end(&bytes[..=feed], layout.separator)
-            }
-            _ => cells::end(bytes, layout.separator),
+        // After too many fruitless searches for a closing quote, only the first line is searched.
+        // So the work stays linear, however many quotes are never closed.
+        let first_line_feed = memchr::memchr(b'\n', bytes);
+        let searched = match first_line_feed {
+            Some(end) if self.unclosed_quote_bytes > MAX_RESCANS * bytes.len() => &bytes[..=end],
+            _ => bytes,
         };
-        let (end, is_open) = match found {
-            End::Feed(feed) => (feed, false),
-            End::Open if last => (bytes.len(), false),
-            End::Quoted if last || bytes.len() > MAX_QUOTED_BYTES => {
-                self.scanned += bytes.len();
-                (feed.unwrap_or(bytes.len()), true)
+        let row_end = cells::find_row_end(searched, layout.separator);
+        let row = match row_end {
+            RowEnd::LineFeed(end) => &bytes[..end],
+            RowEnd::Unterminated if is_last => bytes,
+            RowEnd::InsideQuotes if is_last || bytes.len() > MAX_QUOTED_BYTES => {
+                // Only the first line is rejected, so that the lines below it can still be rows.
+                self.unclosed_quote_bytes += bytes.len();
+                &bytes[..first_line_feed.unwrap_or(bytes.len())]
             }
-            End::Open | End::Quoted => {
-                self.waiting.wait(bytes.len());
+            RowEnd::Unterminated | RowEnd::InsideQuotes => {
+                self.retries.record_incomplete(bytes.len());
                 return None;
             }
         };
-        self.waiting.forget();
-        let row = &bytes[..end];
-        if is_open {
-            let what = "a quote that opens here is never closed; close it or remove it";
-            self.refuse(row, 0, None, what.into());
-        } else if let Err((at, member, reason, is_below)) = self.put(layout, shape, row) {
-            if is_below {
-                self.trailing_errors.1 += 1;
-                if self.trailing_errors.0.len() < MAX_TRAILING_ERRORS {
-                    let point_error = self.point_error(row, at, member, reason);
-                    self.trailing_errors.0.push(point_error);
-                }
-            } else {
-                self.refuse(row, at, member, reason);
-            }
+        self.retries.reset();
+
+        if row_end == RowEnd::InsideQuotes {
+            let reason = "a quote that opens here is never closed; close it or remove it";
+            self.refuse(row, InvalidRow::new(0, reason));
+        } else if let Err(error) = self.add_row(layout, shape, row) {
+            self.refuse(row, error);
         }
-        self.line += 1 + memchr::memchr_iter(b'\n', row).count() as u64;
-        Some((end + 1).min(bytes.len()))
+
+        self.line_number += 1 + memchr::memchr_iter(b'\n', row).count() as u64;
+        // The last row may lack its line feed.
+        Some((row.len() + 1).min(bytes.len()))
     }
 
-    fn refuse(&mut self, row: &[u8], at: usize, member: Option<String>, reason: String) {
-        if self.trailing_errors.1 > 0 {
-            self.refuse_below();
+    fn refuse(&mut self, row: &[u8], error: InvalidRow) {
+        if error.may_be_footer {
+            self.footer.hold_line(|| error.into_point_error(row, self.line_number));
+        } else {
+            self.footer.refuse_held_lines(&mut self.builder.report);
+            self.builder.report.refuse_point(|| error.into_point_error(row, self.line_number));
         }
-        let point_error = self.point_error(row, at, member, reason);
-        self.into.report.point_error(|| point_error);
     }
 
-    /// The error at an offset in a row.
-    fn point_error(
-        &self,
-        row: &[u8],
-        at: usize,
-        member: Option<String>,
-        reason: String,
-    ) -> PointError {
-        let index = crate::position::Position { line: self.line, column: 1 }.after(&row[..at]);
-        let (line, column) = (Some(index.line), Some(index.column));
-        PointError { line, column, member, ..PointError::new(as_parameters(&reason)) }
-    }
-
-    /// Adds a row, if it is valid. An error has the offset, the column, the reason, and whether it needs rows to
-    /// follow.
-    fn put(
-        &mut self,
-        layout: &mut Layout,
-        shape: usize,
-        row: &[u8],
-    ) -> Result<(), (usize, Option<String>, String, bool)> {
+    fn add_row(&mut self, layout: &mut Layout, shape: usize, row: &[u8]) -> Result<(), InvalidRow> {
         let row = row.strip_suffix(b"\r").unwrap_or(row);
         let text = std::str::from_utf8(row).map_err(|error| {
             let reason = "this is not UTF-8: name the encoding, such as `encoding=windows-1252`";
-            (error.valid_up_to(), None, reason.to_owned(), false)
+            InvalidRow::new(error.valid_up_to(), reason)
         })?;
+
         let cells = cells::split(text, layout.separator);
-        let plain: Vec<&str> = cells.iter().map(|(_, cell)| &**cell).collect();
-        let index = |cell: usize| cells.get(cell).map_or(0, |(at, _)| *at);
-        let read = match layout.reading.row(self.line, &plain) {
-            Ok(Some(read)) => read,
+        let cell_texts: Vec<&str> = cells.iter().map(|cell| &*cell.text).collect();
+        let parsed = match layout.reading.row(self.line_number, &cell_texts) {
+            Ok(Some(parsed)) => parsed,
+            // The line has no data, as a comment or a blank line.
             Ok(None) => return Ok(()),
-            Err(misfit) => {
-                let mut columns = layout.reading.columns().iter();
-                let column = columns.find(|column| column.place() == misfit.cell);
-                let name = column.map(|column| column.name.clone());
-                return Err((index(misfit.cell), name, misfit.what, misfit.is_below));
-            }
+            Err(error) => return Err(InvalidRow::from_parser(error, layout, &cells)),
         };
-        let into = &mut self.into;
-        into.begin();
-        self.key.clear();
-        let (mut values, mut to) = (0, into.row(shape));
-        for (column, value) in layout.reading.columns().iter().zip(&read.cells) {
-            let text = plain.get(column.place()).map_or("", |cell| cell.trim());
-            match layout.cells[column.place()] {
-                Role::Tag => {
-                    put_varint(&mut self.key, text.len() as u64);
-                    self.key.extend_from_slice(text.as_bytes());
-                }
-                Role::Field(field, _) => {
-                    let (decimal, field) = (layout.decimals[field], layout.indices[field]);
-                    match value {
-                        Cell::Number(number) if !number.is_finite() => continue,
-                        Cell::Number(_) if let Some(decimal) = decimal => {
-                            let number = column.exact(text).ok_or_else(|| {
-                                format!("a decimal has at most {} digits", Decimal::MAX_DIGITS)
-                            });
-                            let set = number.and_then(|it| {
-                                to.rows.set_decimal(decimal, it).map_err(|error| error.to_string())
-                            });
-                            if let Err(reason) = set {
-                                to.rows.cancel();
-                                return Err((
-                                    index(column.place()),
-                                    Some(column.name.clone()),
-                                    reason,
-                                    false,
-                                ));
-                            }
-                        }
-                        Cell::Number(number) => to.set_number(field, exact(*number, text)),
-                        Cell::Flag(flag) => to.set(field, Value::Boolean(*flag)),
-                        Cell::Text(text) if text.is_empty() => continue,
-                        Cell::Text(text) => to.set(field, Value::Text(text)),
-                    }
-                    values += 1;
-                }
-                Role::None | Role::Time => {}
-            }
-        }
-        let known = into.heads.known.read();
-        let time = read.time_ns;
-        let taken = fast::put(into, &known, layout, shape, &self.key, time, values);
-        drop(known);
-        if taken.is_none() {
-            into.undo(shape);
-            into.row(shape).rows.cancel();
-            let (cell, reason) = match time < into.target.since {
-                true => (layout.reading.times().0, TOO_OLD.to_owned()),
-                false => (0, format!("at most {MAX_TAGS} different tags in a measurement")),
-            };
-            return Err((index(cell), None, reason, false));
-        }
-        if self.trailing_errors.1 > 0 {
-            self.refuse_below();
-        }
+
+        let value_count = self.set_values(layout, shape, &cells, &parsed.cells)?;
+        self.commit(layout, shape, &cells, PendingRow { time: parsed.time_ns, value_count })?;
+        self.footer.refuse_held_lines(&mut self.builder.report);
         Ok(())
+    }
+
+    /// Begins a row, sets its fields and collects its tags. `values` has one entry for each column.
+    /// Returns how many fields have a value.
+    fn set_values(
+        &mut self,
+        layout: &Layout,
+        shape: usize,
+        cells: &[RawCell<'_>],
+        values: &[Cell],
+    ) -> Result<usize, InvalidRow> {
+        self.builder.begin_point();
+        self.tag_key.clear();
+        let mut row = self.builder.row(shape);
+        let mut value_count = 0;
+        for (column, value) in layout.reading.columns().iter().zip(values) {
+            let text = cells.get(column.place()).map_or("", |cell| cell.text.trim());
+            let field = match layout.roles[column.place()] {
+                CellRole::Field { field, .. } => field,
+                CellRole::Tag => {
+                    self.tag_key.push(text.as_bytes());
+                    continue;
+                }
+                CellRole::Skipped | CellRole::Time => continue,
+            };
+
+            let shape_field = layout.shape_fields[field];
+            match value {
+                Cell::Number(number) if !number.is_finite() => continue,
+                Cell::Number(_) if let Some(decimal_column) = layout.decimal_columns[field] => {
+                    let offset = cell_offset(cells, column.place());
+                    if let Err(error) = set_decimal(row.rows, decimal_column, column, text, offset)
+                    {
+                        row.rows.cancel();
+                        return Err(error);
+                    }
+                }
+                Cell::Number(number) => row.set_number(shape_field, exact_literal(*number, text)),
+                Cell::Flag(flag) => row.set(shape_field, Value::Boolean(*flag)),
+                Cell::Text(text) if text.is_empty() => continue,
+                Cell::Text(text) => row.set(shape_field, Value::Text(text)),
+            }
+            value_count += 1;
+        }
+        Ok(value_count)
+    }
+
+    /// Accepts a row whose values are set, or rolls them back.
+    fn commit(
+        &mut self,
+        layout: &Layout,
+        shape: usize,
+        cells: &[RawCell<'_>],
+        row: PendingRow,
+    ) -> Result<(), InvalidRow> {
+        let builder = &mut self.builder;
+        let cache = builder.heads.cache.read();
+        let committed = row.commit(builder, &cache, shape, &layout.tag_names, &self.tag_key);
+        drop(cache);
+        let Err(rejection) = committed else { return Ok(()) };
+
+        builder.roll_back(shape);
+        // Decimals were set without the builder's knowledge.
+        builder.row(shape).rows.cancel();
+        Err(match rejection {
+            RowRejection::TooOld => {
+                let (time_cell, _) = layout.reading.times();
+                InvalidRow::new(cell_offset(cells, time_cell), TOO_OLD)
+            }
+            RowRejection::Tags => {
+                InvalidRow::new(0, format!("at most {MAX_TAGS} different tags in a measurement"))
+            }
+        })
     }
 }
 
-/// Parses an integer exactly: a float may have rounded it.
-fn exact(number: f64, text: &str) -> Literal {
-    let written = format!("{text},");
-    match number::json(written.as_bytes(), 0) {
+/// Returns where a cell begins in its row, or 0 if the row lacks it.
+fn cell_offset(cells: &[RawCell<'_>], place: usize) -> usize {
+    cells.get(place).map_or(0, |cell| cell.offset)
+}
+
+/// Stores the number `text` with all its digits. `offset` is that of its cell, for errors.
+fn set_decimal(
+    rows: &mut Rows,
+    decimal_column: usize,
+    column: &Column,
+    text: &str,
+    offset: usize,
+) -> Result<(), InvalidRow> {
+    let invalid = |reason: String| InvalidRow {
+        column_name: Some(column.name.clone()),
+        ..InvalidRow::new(offset, reason)
+    };
+    let Some(decimal) = column.exact(text) else {
+        return Err(invalid(format!("a decimal has at most {} digits", Decimal::MAX_DIGITS)));
+    };
+    rows.set_decimal(decimal_column, decimal).map_err(|error| invalid(error.to_string()))
+}
+
+/// Parses the text of a number again, since the float `parsed` may have rounded a large integer.
+fn exact_literal(parsed: f64, text: &str) -> Literal {
+    // Without a delimiter, the parser would wait for more digits.
+    let delimited = format!("{text},");
+    match number::json(delimited.as_bytes(), 0) {
         Some((literal, end)) if end == text.len() => literal,
-        _ => Literal::Float(number),
+        _ => Literal::Float(parsed),
     }
 }

@@ -1,19 +1,22 @@
-//! A cursor in JSON text that validates no more than it must. `None` means that the text ends, is malformed, or has
-//! something that no point needs.
+//! A cursor in JSON text, for the fast path and for locating errors.
+//!
+//! It validates no more than it must. `None` means that the text ends, is malformed, or has
+//! something that no point needs; the cursor may have moved by then. Copying a cursor saves its
+//! position.
 
 use std::borrow::Cow;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Text<'t> {
+pub struct JsonCursor<'t> {
     pub bytes: &'t [u8],
-    pub at: usize,
+    pub offset: usize,
 }
 
-impl<'t> Text<'t> {
+impl<'t> JsonCursor<'t> {
     /// Skips white space and returns the next byte.
     #[inline(always)]
     pub fn peek(&mut self) -> Option<u8> {
-        match *self.bytes.get(self.at)? {
+        match *self.bytes.get(self.offset)? {
             byte if byte > b' ' => Some(byte),
             _ => self.skip_blanks(),
         }
@@ -21,8 +24,8 @@ impl<'t> Text<'t> {
 
     fn skip_blanks(&mut self) -> Option<u8> {
         loop {
-            match *self.bytes.get(self.at)? {
-                b' ' | b'\n' | b'\r' | b'\t' => self.at += 1,
+            match *self.bytes.get(self.offset)? {
+                b' ' | b'\n' | b'\r' | b'\t' => self.offset += 1,
                 byte => return Some(byte),
             }
         }
@@ -31,24 +34,32 @@ impl<'t> Text<'t> {
     /// Consumes a byte, which must be the next one after white space.
     #[inline(always)]
     pub fn eat(&mut self, byte: u8) -> Option<()> {
-        (self.peek()? == byte).then(|| self.at += 1)
+        if self.peek()? != byte {
+            return None;
+        }
+        self.offset += 1;
+        Some(())
     }
 
     /// Consumes a word, which must come next.
     #[inline(always)]
     pub fn eat_word<const N: usize>(&mut self, word: &[u8; N]) -> Option<()> {
-        (self.rest().first_chunk() == Some(word)).then(|| self.at += N)
+        if self.rest().first_chunk() != Some(word) {
+            return None;
+        }
+        self.offset += N;
+        Some(())
     }
 
     #[inline(always)]
     pub fn rest(&self) -> &'t [u8] {
-        &self.bytes[self.at..]
+        &self.bytes[self.offset..]
     }
 
     /// Consumes a string and returns it as it is written, with its quotes.
     #[inline]
     pub fn string(&mut self) -> Option<&'t [u8]> {
-        let start = self.at;
+        let start = self.offset;
         if *self.bytes.get(start)? != b'"' {
             return None;
         }
@@ -57,52 +68,63 @@ impl<'t> Text<'t> {
             match *self.bytes.get(end)? {
                 b'"' => break,
                 b'\\' => end += 2,
+                // JSON forbids control characters in strings.
                 ..b' ' => return None,
                 _ => end += 1,
             }
         }
-        self.at = end + 1;
+        self.offset = end + 1;
         Some(&self.bytes[start..=end])
     }
 
     /// Skips a word or a number.
-    fn word(&mut self) -> Option<()> {
+    fn skip_word(&mut self) -> Option<()> {
         let is_end = |byte: &u8| matches!(byte, b',' | b'}' | b']' | b':' | ..=b' ');
         let len = self.rest().iter().position(is_end).filter(|len| *len > 0)?;
-        self.at += len;
+        self.offset += len;
         Some(())
     }
 
     /// Skips any value and returns it as it is written. It may still be malformed.
-    pub fn skip(&mut self) -> Option<&'t [u8]> {
+    pub fn skip_value(&mut self) -> Option<&'t [u8]> {
         self.peek()?;
-        let (start, mut depth) = (self.at, 0);
+        let start = self.offset;
+        let mut depth = 0;
         loop {
             match self.peek()? {
-                b'"' => drop(self.string()?),
-                b'{' | b'[' => (self.at, depth) = (self.at + 1, depth + 1),
-                b'}' | b']' if depth > 0 => (self.at, depth) = (self.at + 1, depth - 1),
-                b',' | b':' if depth > 0 => self.at += 1,
-                _ => self.word()?,
+                b'"' => {
+                    self.string()?;
+                }
+                b'{' | b'[' => {
+                    self.offset += 1;
+                    depth += 1;
+                }
+                b'}' | b']' if depth > 0 => {
+                    self.offset += 1;
+                    depth -= 1;
+                }
+                b',' | b':' if depth > 0 => self.offset += 1,
+                _ => self.skip_word()?,
             }
             if depth == 0 {
-                return Some(&self.bytes[start..self.at]);
+                return Some(&self.bytes[start..self.offset]);
             }
         }
     }
 
-    /// Visits the members of an object, with a cursor at each value, until `find` returns something.
-    pub fn members<T>(mut self, mut find: impl FnMut(&'t [u8], Self) -> Option<T>) -> Option<T> {
+    /// Returns a cursor at the value of the first member of this object whose written name, with
+    /// its quotes, is wanted.
+    pub fn find_member(mut self, is_wanted: impl Fn(&[u8]) -> bool) -> Option<Self> {
         self.eat(b'{')?;
         loop {
             self.peek()?;
             let name = self.string()?;
             self.eat(b':')?;
             self.peek()?;
-            if let Some(found) = find(name, self) {
-                return Some(found);
+            if is_wanted(name) {
+                return Some(self);
             }
-            self.skip()?;
+            self.skip_value()?;
             self.eat(b',')?;
         }
     }
@@ -110,7 +132,7 @@ impl<'t> Text<'t> {
 
 /// Unescapes a string that includes its quotes.
 #[inline]
-pub fn plain(written: &[u8]) -> Option<Cow<'_, str>> {
+pub fn unescape(written: &[u8]) -> Option<Cow<'_, str>> {
     let inner = &written[1..written.len() - 1];
     if inner.contains(&b'\\') {
         return serde_json::from_slice(written).ok().map(Cow::Owned);
@@ -136,16 +158,16 @@ mod tests {
             ("\"a\nb\"", None),
             ("\"a\\", None),
         ] {
-            let found = Text { bytes: text.as_bytes(), at: 0 }.skip();
+            let found = JsonCursor { bytes: text.as_bytes(), offset: 0 }.skip_value();
             assert_eq!(found.map(|found| std::str::from_utf8(found).unwrap()), value, "{text}");
         }
     }
 
     #[test]
     fn strings_mean_what_serde_json_says() {
-        assert_eq!(plain(br#""a b""#).as_deref(), Some("a b"));
-        assert_eq!(plain(br#""\u00e9\n""#).as_deref(), Some("é\n"));
-        assert_eq!(plain(br#""\x""#), None);
-        assert_eq!(plain(b"\"\xff\""), None);
+        assert_eq!(unescape(br#""a b""#).as_deref(), Some("a b"));
+        assert_eq!(unescape(br#""\u00e9\n""#).as_deref(), Some("é\n"));
+        assert_eq!(unescape(br#""\x""#), None);
+        assert_eq!(unescape(b"\"\xff\""), None);
     }
 }

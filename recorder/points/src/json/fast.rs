@@ -1,127 +1,25 @@
-//! The fast path: points straight from the text into columns. It gives up at any error, which `point` then explains.
+//! The fast path of JSON: a point goes straight from the text into columns, without a tree of
+//! values.
+//!
+//! A point is an object with the members `measurement`, `tags`, `fields`, `value` and `timestamp`,
+//! in any order. Names and tags are looked up as they are *written*, with quotes and escapes. A
+//! *shape* is the row builder's index for a measurement. At anything invalid, incomplete or unusual
+//! the functions here give up, mostly with `None`, and the slow path in `point` takes over.
 
 use tidewire_table::Value;
 
-use super::cursor::{Text, plain};
+use super::cursor::{JsonCursor, unescape};
+use super::point::parse_tags;
 use super::time;
 use crate::heads::HeadCache;
 use crate::number;
-use crate::row_builder::{Row, RowBuilder, check};
+use crate::row::RowWriter;
+use crate::row_builder::{NeedsSlowPath, RowBuilder, check_column_name, is_valid_measurement};
 use crate::timestamp::Clock;
-
-enum Tags<'t> {
-    /// As they are written.
-    Written(&'t [u8]),
-    Series(u32),
-}
-
-/// Why a point was not added.
-enum Stop {
-    SlowPath,
-    /// Its values preceded its measurement, and went to the rows of another one. The right one is predicted now.
-    WrongMeasurement,
-}
-
-/// Adds the point that begins at `start` and returns its end. `None` if it needs the slow path; nothing is added then.
-pub fn read(
-    into: &mut RowBuilder<'_>,
-    known: &HeadCache,
-    bytes: &[u8],
-    start: usize,
-) -> Option<usize> {
-    let mut attempt = || {
-        let mut shape = None;
-        into.begin();
-        let read = point(into, known, Text { bytes, at: start }, &mut shape);
-        if let (Err(_), Some(shape)) = (&read, shape) {
-            into.undo(shape);
-        }
-        read
-    };
-    match attempt() {
-        Ok(end) => Some(end),
-        Err(Stop::SlowPath) => None,
-        Err(Stop::WrongMeasurement) => attempt().ok(),
-    }
-}
-
-/// `shape` is the shape whose rows hold the point's values.
-fn point(
-    into: &mut RowBuilder<'_>,
-    known: &HeadCache,
-    mut text: Text<'_>,
-    shape: &mut Option<usize>,
-) -> Result<usize, Stop> {
-    let begin = text;
-    let (mut seen, mut values, mut time) = (0u8, 0, None);
-    let (mut measurement, mut tags) = (None, Tags::Written(b""));
-    text.eat(b'{').ok_or(Stop::SlowPath)?;
-    loop {
-        let (member, name) = member(&mut text).ok_or(Stop::SlowPath)?;
-        if seen & member as u8 != 0 {
-            return Err(Stop::SlowPath);
-        }
-        seen |= member as u8;
-        let read = match member {
-            Member::Measurement => {
-                let found = self::measurement(into, &mut text).ok_or(Stop::SlowPath)?;
-                if shape.is_some_and(|shape| shape != found) {
-                    return Err(Stop::WrongMeasurement);
-                }
-                (measurement, *shape) = (Some(found), Some(found));
-                Some(())
-            }
-            Member::Tags => {
-                let expected = measurement.and_then(|shape| into.expect(known, shape, text.rest()));
-                if let Some((series, len)) = expected {
-                    (text.at, tags) = (text.at + len, Tags::Series(series));
-                    Some(())
-                } else {
-                    text.skip().map(|written| tags = Tags::Written(written))
-                }
-            }
-            Member::Fields | Member::Value => {
-                // Some clients sort the members by name. Usually the measurement is that of the previous point.
-                let expected = shape.or(into.latest).or_else(|| {
-                    let is_it = |name: &[u8], at| (name == b"\"measurement\"").then_some(at);
-                    measurement_at(into, begin.members(is_it)?)
-                });
-                let index = *shape.insert(expected.ok_or(Stop::SlowPath)?);
-                let mut row = into.row(index);
-                let read = match member {
-                    Member::Fields => fields(&mut row, &mut text),
-                    _ => field(&mut row, &mut text, &name),
-                };
-                read.map(|count| values += count)
-            }
-            Member::Timestamp => timestamp(&mut into.clock, &mut text).map(|given| time = given),
-        };
-        read.ok_or(Stop::SlowPath)?;
-        match text.peek() {
-            Some(b',') => text.at += 1,
-            Some(b'}') => break,
-            _ => return Err(Stop::SlowPath),
-        }
-    }
-    let shape = measurement.filter(|_| values > 0).ok_or(Stop::SlowPath)?;
-    let time = time.unwrap_or_else(|| into.now());
-    if time < into.target.since {
-        return Err(Stop::SlowPath);
-    }
-    let series = match tags {
-        Tags::Series(series) => series,
-        Tags::Written(written) => {
-            let read = || super::point::tags_of(written);
-            into.series(known, shape, written, read).ok_or(Stop::SlowPath)?
-        }
-    };
-    into.end(shape, series, time);
-    Ok(text.at + 1)
-}
 
 /// The members of a point, each with a bit of its own.
 #[derive(Clone, Copy)]
-enum Member {
+enum PointMember {
     Measurement = 1,
     Tags = 2,
     Fields = 4,
@@ -129,123 +27,282 @@ enum Member {
     Timestamp = 16,
 }
 
-/// Skips a member's name and the colon after it. Also returns the position of the name.
+enum PointTags<'t> {
+    /// The tags are those of the series that was predicted to come next.
+    Predicted(u32),
+    /// The text of the tags. It is resolved last, so that an invalid point creates no series.
+    Written(&'t [u8]),
+}
+
+/// Why an attempt at a point has failed.
+enum AttemptError {
+    SlowPath,
+    /// The values preceded the measurement, and went to the rows of another one.
+    WrongMeasurement,
+}
+
+impl From<NeedsSlowPath> for AttemptError {
+    fn from(_: NeedsSlowPath) -> Self {
+        Self::SlowPath
+    }
+}
+
+/// Adds the point at the cursor and returns its end. Returns `None`, with nothing added, if it
+/// needs the slow path.
+pub fn read_point(
+    builder: &mut RowBuilder<'_>,
+    cache: &HeadCache,
+    point: JsonCursor<'_>,
+) -> Option<usize> {
+    match attempt(builder, cache, point) {
+        Ok(end) => Some(end),
+        Err(AttemptError::SlowPath) => None,
+        // The first attempt has resolved the right measurement, so the second guesses it.
+        Err(AttemptError::WrongMeasurement) => attempt(builder, cache, point).ok(),
+    }
+}
+
+/// Adds a point, or rolls back its values.
+fn attempt(
+    builder: &mut RowBuilder<'_>,
+    cache: &HeadCache,
+    point: JsonCursor<'_>,
+) -> Result<usize, AttemptError> {
+    let mut used_shape = None;
+    builder.begin_point();
+    let result = read_members(builder, cache, point, &mut used_shape);
+    if result.is_err()
+        && let Some(shape) = used_shape
+    {
+        builder.roll_back(shape);
+    }
+    result
+}
+
+/// Reads a point and ends its row. Sets `used_shape` to the shape whose rows get the values.
+fn read_members(
+    builder: &mut RowBuilder<'_>,
+    cache: &HeadCache,
+    point: JsonCursor<'_>,
+    used_shape: &mut Option<usize>,
+) -> Result<usize, AttemptError> {
+    let mut seen_members = 0u8;
+    let mut named_shape = None;
+    let mut tags = PointTags::Written(b"");
+    let mut value_count = 0;
+    let mut time = None;
+
+    let mut cursor = point;
+    cursor.eat(b'{').ok_or(NeedsSlowPath)?;
+    loop {
+        let (member, name) = read_member_name(&mut cursor).ok_or(NeedsSlowPath)?;
+        if seen_members & member as u8 != 0 {
+            return Err(AttemptError::SlowPath);
+        }
+        seen_members |= member as u8;
+
+        match member {
+            PointMember::Measurement => {
+                let shape = read_measurement(builder, &mut cursor).ok_or(NeedsSlowPath)?;
+                if used_shape.is_some_and(|guess| guess != shape) {
+                    return Err(AttemptError::WrongMeasurement);
+                }
+                named_shape = Some(shape);
+                *used_shape = Some(shape);
+            }
+            PointMember::Tags => {
+                tags = read_tags(builder, cache, named_shape, &mut cursor).ok_or(NeedsSlowPath)?;
+            }
+            PointMember::Fields | PointMember::Value => {
+                let shape = match *used_shape {
+                    Some(shape) => shape,
+                    None => guess_shape(builder, point).ok_or(NeedsSlowPath)?,
+                };
+                *used_shape = Some(shape);
+                let mut row = builder.row(shape);
+                let count = match member {
+                    PointMember::Fields => read_fields(&mut row, &mut cursor),
+                    _ => read_value_member(&mut row, &mut cursor, name),
+                };
+                value_count += count.ok_or(NeedsSlowPath)?;
+            }
+            PointMember::Timestamp => {
+                if cursor.eat_word(b"null").is_none() {
+                    time =
+                        Some(read_timestamp(&mut builder.clock, &mut cursor).ok_or(NeedsSlowPath)?);
+                }
+            }
+        }
+
+        match cursor.peek() {
+            Some(b',') => cursor.offset += 1,
+            Some(b'}') => break,
+            _ => return Err(AttemptError::SlowPath),
+        }
+    }
+
+    let shape = named_shape.ok_or(NeedsSlowPath)?;
+    let time = time.unwrap_or_else(|| builder.now());
+    if value_count == 0 || time < builder.target.since {
+        return Err(AttemptError::SlowPath);
+    }
+    let series = match tags {
+        PointTags::Predicted(series) => series,
+        PointTags::Written(written) => {
+            let decode = || parse_tags(written).ok_or(NeedsSlowPath);
+            builder.resolve_series(cache, shape, written, decode).map_err(|_| NeedsSlowPath)?
+        }
+    };
+    builder.end_point(shape, series, time);
+    Ok(cursor.offset + 1)
+}
+
+/// Moves the cursor from before a member's name to its value. Also returns a cursor at the name.
 #[inline(always)]
-fn member<'t>(text: &mut Text<'t>) -> Option<(Member, Text<'t>)> {
-    text.peek()?;
-    let begin = *text;
-    let member = match text.rest().get(1)? {
-        b'm' => text.eat_word(b"\"measurement\"").map(|()| Member::Measurement),
-        b'f' => text.eat_word(b"\"fields\"").map(|()| Member::Fields),
-        b'v' => text.eat_word(b"\"value\"").map(|()| Member::Value),
-        _ => match text.eat_word(b"\"tags\"") {
-            Some(()) => Some(Member::Tags),
-            None => text.eat_word(b"\"timestamp\"").map(|()| Member::Timestamp),
+fn read_member_name<'t>(cursor: &mut JsonCursor<'t>) -> Option<(PointMember, JsonCursor<'t>)> {
+    cursor.peek()?;
+    let name = *cursor;
+    let first_letter = cursor.rest().get(1)?;
+    let member = match first_letter {
+        b'm' => cursor.eat_word(b"\"measurement\"").map(|()| PointMember::Measurement),
+        b'f' => cursor.eat_word(b"\"fields\"").map(|()| PointMember::Fields),
+        b'v' => cursor.eat_word(b"\"value\"").map(|()| PointMember::Value),
+        _ => match cursor.eat_word(b"\"tags\"") {
+            Some(()) => Some(PointMember::Tags),
+            None => cursor.eat_word(b"\"timestamp\"").map(|()| PointMember::Timestamp),
         },
     };
-    text.eat(b':')?;
-    text.peek()?;
-    Some((member?, begin))
+    cursor.eat(b':')?;
+    cursor.peek()?;
+    Some((member?, name))
 }
 
+/// Reads the name of a measurement and returns its shape.
 #[inline]
-fn measurement(into: &mut RowBuilder<'_>, text: &mut Text<'_>) -> Option<usize> {
-    let written = text.string()?;
-    into.shape(written, || plain(written).filter(|name| !name.is_empty() && !name.contains('\0')))
+fn read_measurement(builder: &mut RowBuilder<'_>, cursor: &mut JsonCursor<'_>) -> Option<usize> {
+    let written = cursor.string()?;
+    let decode =
+        || unescape(written).filter(|name| is_valid_measurement(name)).ok_or(NeedsSlowPath);
+    builder.resolve_shape(written, decode).ok()
 }
 
-fn measurement_at(into: &mut RowBuilder<'_>, mut text: Text<'_>) -> Option<usize> {
-    measurement(into, &mut text)
+/// Chooses the shape for values that precede their measurement, as they do if a client sorts the
+/// members by name. Usually it is that of the previous point; without one, this looks ahead.
+#[inline]
+fn guess_shape(builder: &mut RowBuilder<'_>, point: JsonCursor<'_>) -> Option<usize> {
+    if let Some(shape) = builder.previous_shape {
+        return Some(shape);
+    }
+    let mut measurement = point.find_member(|name| name == b"\"measurement\"")?;
+    read_measurement(builder, &mut measurement)
+}
+
+/// Skips the tags. Their series can only be predicted if the measurement came first.
+#[inline(always)]
+fn read_tags<'t>(
+    builder: &mut RowBuilder<'_>,
+    cache: &HeadCache,
+    shape: Option<usize>,
+    cursor: &mut JsonCursor<'t>,
+) -> Option<PointTags<'t>> {
+    if let Some(shape) = shape
+        && let Some((series, len)) = builder.predict_series(cache, shape, cursor.rest())
+    {
+        cursor.offset += len;
+        return Some(PointTags::Predicted(series));
+    }
+    cursor.skip_value().map(PointTags::Written)
 }
 
 /// Reads an object of fields and returns how many have a value.
 #[inline]
-fn fields(row: &mut Row<'_>, text: &mut Text<'_>) -> Option<usize> {
-    if text.peek()? == b'n' {
-        return null(text).map(|()| 0);
+fn read_fields(row: &mut RowWriter<'_>, cursor: &mut JsonCursor<'_>) -> Option<usize> {
+    if cursor.peek()? == b'n' {
+        cursor.eat_word(b"null")?;
+        return Some(0);
     }
-    text.eat(b'{')?;
-    let mut count = 0;
-    if text.peek()? != b'}' {
+
+    cursor.eat(b'{')?;
+    let mut value_count = 0;
+    if cursor.peek()? != b'}' {
         loop {
-            text.peek()?;
-            let index = match row.expect(text.rest()) {
-                Some((index, len)) => {
-                    text.at += len;
-                    index
-                }
-                None => {
-                    let written = text.string()?;
-                    let name = || plain(written).filter(|name| check(name).is_ok());
-                    row.field(written, name)?
-                }
-            };
-            text.eat(b':')?;
-            count += value(row, text, index)?;
-            match text.peek()? {
-                b',' => text.at += 1,
+            cursor.peek()?;
+            let field = read_field_name(row, cursor)?;
+            cursor.eat(b':')?;
+            value_count += read_value(row, cursor, field)?;
+            match cursor.peek()? {
+                b',' => cursor.offset += 1,
                 b'}' => break,
                 _ => return None,
             }
         }
     }
-    text.at += 1;
-    Some(count)
+    cursor.offset += 1;
+    Some(value_count)
 }
 
-/// Reads the value of the field whose name is at `name`.
+/// Reads the member `value`, which is a field of that name.
 #[inline]
-fn field(row: &mut Row<'_>, text: &mut Text<'_>, name: &Text<'_>) -> Option<usize> {
-    let index = match row.expect(name.rest()) {
-        Some((index, _)) => index,
-        None => {
-            let written = { *name }.string()?;
-            row.field(written, || plain(written))?
-        }
-    };
-    value(row, text, index)
+fn read_value_member(
+    row: &mut RowWriter<'_>,
+    cursor: &mut JsonCursor<'_>,
+    mut name: JsonCursor<'_>,
+) -> Option<usize> {
+    let field = read_field_name(row, &mut name)?;
+    read_value(row, cursor, field)
 }
 
-/// Sets a field to the value that follows, and returns 0 if it is null.
+/// Reads the name of a field and returns the field's index.
 #[inline(always)]
-fn value(row: &mut Row<'_>, text: &mut Text<'_>, index: usize) -> Option<usize> {
-    if !row.is_new(index) {
+fn read_field_name(row: &mut RowWriter<'_>, cursor: &mut JsonCursor<'_>) -> Option<usize> {
+    if let Some((field, len)) = row.predict_field(cursor.rest()) {
+        cursor.offset += len;
+        return Some(field);
+    }
+    let written = cursor.string()?;
+    let decode =
+        || unescape(written).filter(|name| check_column_name(name).is_ok()).ok_or(NeedsSlowPath);
+    row.resolve_field(written, decode).ok()
+}
+
+/// Sets a field to the value that follows. Returns how many values it has set: 0 for null, or else
+/// 1.
+#[inline(always)]
+fn read_value(row: &mut RowWriter<'_>, cursor: &mut JsonCursor<'_>, field: usize) -> Option<usize> {
+    let is_duplicate = !row.claim(field);
+    if is_duplicate {
         return None;
     }
-    match text.peek()? {
+    match cursor.peek()? {
         b'-' | b'0'..=b'9' => {
-            let (number, end) = number::json(text.bytes, text.at)?;
-            text.at = end;
-            row.set_number(index, number);
+            let (number, end) = number::json(cursor.bytes, cursor.offset)?;
+            cursor.offset = end;
+            row.set_number(field, number);
         }
-        b'"' => row.set(index, Value::Text(&plain(text.string()?)?)),
+        b'"' => row.set(field, Value::Text(&unescape(cursor.string()?)?)),
         b't' => {
-            text.eat_word(b"true")?;
-            row.set(index, Value::Boolean(true));
+            cursor.eat_word(b"true")?;
+            row.set(field, Value::Boolean(true));
         }
         b'f' => {
-            text.eat_word(b"false")?;
-            row.set(index, Value::Boolean(false));
+            cursor.eat_word(b"false")?;
+            row.set(field, Value::Boolean(false));
         }
-        _ => return null(text).map(|()| 0),
+        _ => {
+            cursor.eat_word(b"null")?;
+            return Some(0);
+        }
     }
     Some(1)
 }
 
-fn null(text: &mut Text<'_>) -> Option<()> {
-    text.eat_word(b"null")
-}
-
-/// A time in nanoseconds since the Unix epoch, or `None` for null.
+/// Reads a string or a number as nanoseconds since the Unix epoch.
 #[inline]
-fn timestamp(clock: &mut Clock, text: &mut Text<'_>) -> Option<Option<i64>> {
-    match text.peek()? {
-        b'n' => null(text).map(|()| None),
-        b'"' => time::of_text(clock, &plain(text.string()?)?).map(Some),
-        _ => {
-            let (number, end) = number::json(text.bytes, text.at)?;
-            text.at = end;
-            time::of_number(number).map(Some)
-        }
+fn read_timestamp(clock: &mut Clock, cursor: &mut JsonCursor<'_>) -> Option<i64> {
+    if cursor.peek()? == b'"' {
+        return time::of_text(clock, &unescape(cursor.string()?)?);
     }
+    let (number, end) = number::json(cursor.bytes, cursor.offset)?;
+    cursor.offset = end;
+    time::of_number(number)
 }

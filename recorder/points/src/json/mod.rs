@@ -20,12 +20,14 @@
 //! # Ok::<(), json::JsonError>(())
 //! ```
 //!
-//! A [`Reader`](crate::Reader) accepts the valid points, chunk by chunk, and is much faster. `stream` finds the
-//! boundaries of points, `fast` reads common ones, and `point` reads any and explains its errors.
+//! A [`Reader`](crate::Reader) accepts the valid points, chunk by chunk, and is much faster.
+//! `stream` finds the boundaries of points, `fast` reads common ones, and `point` reads any and
+//! explains its errors.
 
 mod cursor;
 mod fast;
 mod point;
+mod recovery;
 mod stream;
 pub mod time;
 mod unique;
@@ -34,20 +36,21 @@ use std::fmt;
 
 use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
+use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use tidewire_table::Batch;
 
 use crate::Target;
+use crate::position::UTF8_BOM;
 use crate::row_builder::MAX_BATCH_CELLS;
 use unique::UniqueJson;
 
-pub(crate) use stream::Json;
+pub(crate) use stream::JsonReader;
 
 /// A document has no points, or invalid ones. None of its points should be stored.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JsonError {
-    /// It is not valid JSON.
+    /// The document is not valid JSON.
     #[error(
         "this is not JSON: {0}; send a point such as \
          {{\"measurement\": \"cpu\", \"value\": 0.5, \"tags\": {{\"host\": \"a\"}}}}"
@@ -56,7 +59,7 @@ pub enum JsonError {
     /// A member is missing or has an invalid value.
     #[error("`{member}`: expected {expected}, found {found}")]
     Member {
-        /// Which, such as `[2].tags.host`.
+        /// The path of the member, such as `[2].tags.host`.
         member: String,
         expected: String,
         found: String,
@@ -68,37 +71,38 @@ pub enum JsonError {
 
 /// Adds the points of a document to a batch and returns how many there are.
 ///
-/// Numbers become floats. An integer stays one if the field holds integers already, or if a float cannot represent it.
+/// Numbers become floats. An integer stays one if the field holds integers already, or if a float
+/// cannot represent it.
 ///
 /// # Errors
 /// The error and its position. The batch may then hold some points of the document.
 pub fn read(text: &[u8], batch: &mut Batch, target: &Target<'_>) -> Result<usize, JsonError> {
-    // Editors on Windows write a byte order mark.
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    let text = text.strip_prefix(UTF8_BOM).unwrap_or(text);
     // This all-or-nothing interface also accepts expired points.
     let target = Target { since: i64::MIN, ..*target };
-    let mut reader = Reader { batch, target, count: 0, cells: 0, error: None };
+    let mut reader = DocumentReader { batch, target, point_count: 0, cell_count: 0, error: None };
+
     let mut json = serde_json::Deserializer::from_slice(text);
-    let read = json.deserialize_any(Points(&mut reader)).and_then(|()| json.end());
-    match (reader.error, read) {
-        (Some(error), _) => Err(error),
-        (None, Err(error)) => Err(JsonError::Syntax(error)),
-        (None, Ok(())) => Ok(reader.count),
+    let parsed = json.deserialize_any(&mut reader).and_then(|()| json.end());
+    if let Some(error) = reader.error {
+        return Err(error);
     }
+    parsed.map_err(JsonError::Syntax)?;
+    Ok(reader.point_count)
 }
 
-struct Reader<'r, 'b> {
-    batch: &'b mut Batch,
-    target: Target<'r>,
-    count: usize,
-    cells: usize,
+/// Adds each point as soon as serde has parsed it, so that an array is never in memory as a whole.
+struct DocumentReader<'a> {
+    batch: &'a mut Batch,
+    target: Target<'a>,
+    point_count: usize,
+    cell_count: usize,
+    /// Why a point was rejected. An error of serde can only carry a string.
     error: Option<JsonError>,
 }
 
-/// A point, or an array of points that are added one by one.
-struct Points<'p, 'r, 'b>(&'p mut Reader<'r, 'b>);
-
-impl<'de> Visitor<'de> for Points<'_, '_, '_> {
+/// Reads the top level of the document: a point, or an array of points.
+impl<'de> Visitor<'de> for &mut DocumentReader<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -107,39 +111,46 @@ impl<'de> Visitor<'de> for Points<'_, '_, '_> {
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<(), A::Error> {
         let point = UniqueJson::deserialize(MapAccessDeserializer::new(map))?;
-        self.0.take("", &point).map_err(A::Error::custom)
+        self.add_or_abort("", &point)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut all: A) -> Result<(), A::Error> {
-        while let Some(()) = all.next_element_seed(Element(self.0))? {}
+    fn visit_seq<A: SeqAccess<'de>>(self, mut points: A) -> Result<(), A::Error> {
+        while points.next_element_seed(&mut *self)?.is_some() {}
         Ok(())
     }
 }
 
-struct Element<'p, 'r, 'b>(&'p mut Reader<'r, 'b>);
-
-impl<'de> DeserializeSeed<'de> for Element<'_, '_, '_> {
+/// Reads one element of the array.
+impl<'de> DeserializeSeed<'de> for &mut DocumentReader<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<(), D::Error> {
         let point = UniqueJson::deserialize(json)?;
-        let prefix = format!("[{}]", self.0.count);
-        self.0.take(&prefix, &point).map_err(D::Error::custom)
+        let path = format!("[{}]", self.point_count);
+        self.add_or_abort(&path, &point)
     }
 }
 
-impl Reader<'_, '_> {
-    /// Keeps the typed error beside serde's, which is only a string.
-    fn take(&mut self, prefix: &str, point: &UniqueJson) -> Result<(), &'static str> {
-        let now = self.target.now.saturating_add(self.count as i64);
-        let target = Target { now, ..self.target };
-        let added = point::add(self.batch, &target, prefix, point).and_then(|cells| {
-            (self.count, self.cells) = (self.count + 1, self.cells + cells);
-            if self.cells as i64 > MAX_BATCH_CELLS { Err(JsonError::TooWide) } else { Ok(()) }
-        });
-        added.map_err(|error| {
+impl DocumentReader<'_> {
+    /// Adds a point. If that fails, it keeps the error and returns one that stops serde.
+    fn add_or_abort<E: de::Error>(&mut self, path: &str, point: &UniqueJson) -> Result<(), E> {
+        if let Err(error) = self.add(path, point) {
             self.error = Some(error);
-            "an invalid point"
-        })
+            return Err(E::custom("an invalid point"));
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, path: &str, point: &UniqueJson) -> Result<(), JsonError> {
+        // Each default timestamp differs, since points of equal time and series would be merged.
+        let now = self.target.now.saturating_add(self.point_count as i64);
+        let target = Target { now, ..self.target };
+        self.cell_count += point::add(self.batch, &target, path, point)?;
+        self.point_count += 1;
+
+        if self.cell_count as i64 > MAX_BATCH_CELLS {
+            return Err(JsonError::TooWide);
+        }
+        Ok(())
     }
 }

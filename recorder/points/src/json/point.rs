@@ -1,78 +1,54 @@
-//! The slow path: validates one point and adds it, or explains its error.
+//! The slow path of JSON: validates one parsed point and adds it to a batch, or explains its error.
+//!
+//! An error names the path of the invalid member, such as `[2].tags.host`. Throughout this file,
+//! `prefix` is the path of the point itself: `[2]`, or empty.
 
-use serde_json::{Map, Number, Value as Json};
+use serde_json::{Map, Value as Json};
 use tidewire_table::{Batch, MAX_TAGS, Table, Value};
 
 use super::unique::UniqueJson;
 use super::{JsonError, time};
 use crate::Target;
 use crate::number::Literal;
-use crate::row_builder::{NameError, check, coerce};
+use crate::row::coerce;
+use crate::row_builder::{NameError, check_column_name, is_valid_measurement};
 use crate::timestamp::Clock;
+
+/// An error does not quote a longer string.
+const MAX_QUOTED_CHARS: usize = 40;
 
 const MEMBERS: [&str; 5] = ["measurement", "value", "fields", "tags", "timestamp"];
 
-/// Adds a point to a batch, and returns the row width of its table. The target's time is the default timestamp.
+/// Adds a point to a batch, and returns the row width of its table. The target's time is the
+/// default timestamp.
 pub fn add(
     batch: &mut Batch,
     target: &Target<'_>,
     prefix: &str,
     point: &UniqueJson,
 ) -> Result<usize, JsonError> {
-    if let Some(name) = &point.twice {
-        return Err(JsonError::Member {
-            member: member(prefix, name),
-            expected: "one value".into(),
-            found: "two".into(),
-        });
-    }
-    let Json::Object(point) = &point.json else {
-        return Err(invalid(prefix, "", "an object with a point", &point.json));
-    };
-    if let Some(other) = point.keys().find(|name| !MEMBERS.contains(&name.as_str())) {
-        return Err(JsonError::Member {
-            member: member(prefix, other),
-            expected: "the members `measurement`, `value`, `fields`, `tags` and `timestamp` alone"
-                .into(),
-            found: "another one".into(),
-        });
-    }
-    let none = Json::Null;
-    let of = |name: &str| point.get(name).unwrap_or(&none);
-    let measurement = match of("measurement") {
-        Json::String(name) if !name.is_empty() && !name.contains('\0') => name,
+    let point = check_members(prefix, point)?;
+    let member = |name: &str| point.get(name).unwrap_or(&Json::Null);
+    let measurement = match member("measurement") {
+        Json::String(name) if is_valid_measurement(name) => name,
         other => return Err(invalid(prefix, "measurement", "a name as a string", other)),
     };
-    let time = match of("timestamp") {
-        Json::Null if target.now < target.since => {
-            return Err(invalid(prefix, "timestamp", "a time", &Json::Null));
-        }
-        Json::Null => target.now,
-        given => {
-            let time = time(given).ok_or_else(|| {
-                let expected = "seconds, ms, µs or ns since 1970, or a string such as \
-                                \"2026-05-01T12:00:00Z\"";
-                invalid(prefix, "timestamp", expected, given)
-            })?;
-            if time < target.since {
-                let expected = "a time that its retention policy keeps";
-                return Err(invalid(prefix, "timestamp", expected, given));
-            }
-            time
-        }
-    };
-    let tags = tags(prefix, of("tags"))?;
+    let time = point_time(target, prefix, member("timestamp"))?;
+    let tags = tag_pairs(prefix, member("tags"))?;
+
     let rows = batch.rows(&target.table(measurement));
     if !rows.table().takes(tags.iter().map(|(name, _)| name.as_str())) {
         return Err(JsonError::Member {
-            member: member(prefix, "tags"),
+            member: member_path(prefix, "tags"),
             expected: format!(
                 "at most {MAX_TAGS} different tags in all points of \"{measurement}\""
             ),
             found: "more".into(),
         });
     }
-    for (name, value) in values(rows.table(), prefix, point)? {
+
+    // All values are validated before the first is set, so there is nothing to roll back.
+    for (name, value) in field_values(rows.table(), prefix, point)? {
         let column = rows.column(name, value.kind());
         rows.set(column, value);
     }
@@ -81,15 +57,58 @@ pub fn add(
     Ok(rows.columns().len())
 }
 
-/// The values of a point, at least one.
-fn values<'p>(
+/// Returns the members of a point, if it is an object without duplicate or unknown ones.
+fn check_members<'p>(
+    prefix: &str,
+    point: &'p UniqueJson,
+) -> Result<&'p Map<String, Json>, JsonError> {
+    if let Some(name) = &point.first_duplicate {
+        return Err(JsonError::Member {
+            member: member_path(prefix, name),
+            expected: "one value".into(),
+            found: "two".into(),
+        });
+    }
+    let Json::Object(members) = &point.json else {
+        return Err(invalid(prefix, "", "an object with a point", &point.json));
+    };
+    if let Some(unknown) = members.keys().find(|name| !MEMBERS.contains(&name.as_str())) {
+        return Err(JsonError::Member {
+            member: member_path(prefix, unknown),
+            expected: "the members `measurement`, `value`, `fields`, `tags` and `timestamp` alone"
+                .into(),
+            found: "another one".into(),
+        });
+    }
+    Ok(members)
+}
+
+/// Returns the time of a point in nanoseconds, if the retention policy keeps it.
+fn point_time(target: &Target<'_>, prefix: &str, timestamp: &Json) -> Result<i64, JsonError> {
+    let expected = |what| Err(invalid(prefix, "timestamp", what, timestamp));
+    if timestamp.is_null() {
+        return if target.now < target.since { expected("a time") } else { Ok(target.now) };
+    }
+    match parse_time(timestamp) {
+        Some(time) if time >= target.since => Ok(time),
+        Some(_) => expected("a time that its retention policy keeps"),
+        None => expected(
+            "seconds, ms, µs or ns since 1970, or a string such as \"2026-05-01T12:00:00Z\"",
+        ),
+    }
+}
+
+/// Collects the names and values of `value` and `fields`. A point needs at least one.
+fn field_values<'p>(
     table: &Table,
     prefix: &str,
     point: &'p Map<String, Json>,
 ) -> Result<Vec<(&'p str, Value<'p>)>, JsonError> {
     let mut values = Vec::new();
-    if let Some(json) = point.get("value") {
-        values.extend(value(table, prefix, "value", "value", json)?.map(|value| ("value", value)));
+    if let Some(json) = point.get("value")
+        && let Some(value) = field_value(table, prefix, "value", "value", json)?
+    {
+        values.push(("value", value));
     }
     let has_value = !values.is_empty();
     match point.get("fields") {
@@ -101,14 +120,17 @@ fn values<'p>(
                     let expected = "one `value`: it is beside `fields`, too";
                     return Err(invalid(prefix, "fields.value", expected, json));
                 }
-                let value = value(table, prefix, &format!("fields.{name}"), name, json)?;
-                values.extend(value.map(|value| (name.as_str(), value)));
+                let path = format!("fields.{name}");
+                if let Some(value) = field_value(table, prefix, &path, name, json)? {
+                    values.push((name.as_str(), value));
+                }
             }
         }
         Some(other) => {
             return Err(invalid(prefix, "fields", "an object with a value for each field", other));
         }
     }
+
     if values.is_empty() {
         let expected = "a number, a string, true or false, or values in `fields`";
         return Err(invalid(prefix, "value", expected, &Json::Null));
@@ -116,13 +138,18 @@ fn values<'p>(
     Ok(values)
 }
 
-/// Parses written tags, if they are valid.
-pub fn tags_of(written: &[u8]) -> Option<Vec<(String, String)>> {
-    let read: UniqueJson = serde_json::from_slice(written).ok()?;
-    tags("", &read.json).ok().filter(|_| read.twice.is_none())
+/// Parses the text of a `tags` member into names and values, for the fast path. Returns `None` if
+/// it is invalid.
+pub fn parse_tags(written: &[u8]) -> Option<Vec<(String, String)>> {
+    let tags: UniqueJson = serde_json::from_slice(written).ok()?;
+    if tags.first_duplicate.is_some() {
+        return None;
+    }
+    tag_pairs("", &tags.json).ok()
 }
 
-fn tags(prefix: &str, json: &Json) -> Result<Vec<(String, String)>, JsonError> {
+/// Returns the names and values of the member `tags`. Numbers and booleans become text.
+fn tag_pairs(prefix: &str, json: &Json) -> Result<Vec<(String, String)>, JsonError> {
     let tags = match json {
         Json::Null => return Ok(Vec::new()),
         Json::Object(tags) => tags,
@@ -130,7 +157,9 @@ fn tags(prefix: &str, json: &Json) -> Result<Vec<(String, String)>, JsonError> {
             return Err(invalid(prefix, "tags", "an object with a string for each tag", other));
         }
     };
-    let tag = |(name, value): (&String, &Json)| {
+
+    let mut pairs = Vec::new();
+    for (name, value) in tags {
         check_name(prefix, "tags", name)?;
         let text = match value {
             Json::Null => String::new(),
@@ -138,26 +167,26 @@ fn tags(prefix: &str, json: &Json) -> Result<Vec<(String, String)>, JsonError> {
             Json::Number(_) | Json::Bool(_) => value.to_string(),
             _ => return Err(invalid(prefix, &format!("tags.{name}"), "a string", value)),
         };
-        Ok((name.clone(), text))
-    };
-    tags.iter().map(tag).collect()
+        pairs.push((name.clone(), text));
+    }
+    Ok(pairs)
 }
 
-/// Whether a tag or field may have this name.
-fn check_name(prefix: &str, of: &str, name: &str) -> Result<(), JsonError> {
+/// Checks a name within `parent`, which is `tags` or `fields`.
+fn check_name(prefix: &str, parent: &str, name: &str) -> Result<(), JsonError> {
     let found = || Json::String(name.to_owned());
-    check(name).map_err(|why| match why {
-        NameError::Empty => invalid(prefix, of, "a name for each value", &found()),
+    check_column_name(name).map_err(|error| match error {
+        NameError::EmptyOrNul => invalid(prefix, parent, "a name for each value", &found()),
         NameError::Time => {
             let expected =
                 "another name, since the point's own time is called so (give it in `timestamp`)";
-            invalid(prefix, &format!("{of}.{name}"), expected, &found())
+            invalid(prefix, &format!("{parent}.{name}"), expected, &found())
         }
     })
 }
 
 /// A value coerced to its field's type, unless it is null.
-fn value<'p>(
+fn field_value<'p>(
     table: &Table,
     prefix: &str,
     path: &str,
@@ -169,7 +198,7 @@ fn value<'p>(
         Json::Bool(value) => Value::Boolean(*value),
         Json::String(text) => Value::Text(text),
         Json::Number(number) => {
-            let number = literal(number)
+            let number = Literal::from_json(number)
                 .ok_or_else(|| invalid(prefix, path, "a number within 64 bits", json))?;
             coerce(number, || table.schema.read().kind(name))
         }
@@ -178,23 +207,15 @@ fn value<'p>(
     Ok(Some(value))
 }
 
-fn literal(number: &Number) -> Option<Literal> {
-    Some(match (number.as_u64(), number.as_i64()) {
-        (Some(number), _) => Literal::Whole(number),
-        (None, Some(number)) => Literal::Negative(number),
-        _ => Literal::Float(number.as_f64().filter(|value| value.is_finite())?),
-    })
-}
-
-fn time(json: &Json) -> Option<i64> {
+fn parse_time(json: &Json) -> Option<i64> {
     match json {
-        Json::Number(number) => time::of_number(literal(number)?),
+        Json::Number(number) => time::of_number(Literal::from_json(number)?),
         Json::String(text) => time::of_text(&mut Clock::default(), text),
         _ => None,
     }
 }
 
-fn member(prefix: &str, name: &str) -> String {
+fn member_path(prefix: &str, name: &str) -> String {
     match (prefix, name) {
         ("", name) => name.to_owned(),
         (prefix, "") => prefix.to_owned(),
@@ -202,13 +223,16 @@ fn member(prefix: &str, name: &str) -> String {
     }
 }
 
+/// The error for a member whose value is not what was expected.
 fn invalid(prefix: &str, name: &str, expected: &str, found: &Json) -> JsonError {
     let found = match found {
         Json::Null => "nothing".to_owned(),
         Json::Array(_) => "an array".to_owned(),
         Json::Object(_) => "an object".to_owned(),
-        Json::String(text) if text.chars().count() > 40 => "a longer string".to_owned(),
+        Json::String(text) if text.chars().count() > MAX_QUOTED_CHARS => {
+            "a longer string".to_owned()
+        }
         short => short.to_string(),
     };
-    JsonError::Member { member: member(prefix, name), expected: expected.to_owned(), found }
+    JsonError::Member { member: member_path(prefix, name), expected: expected.to_owned(), found }
 }

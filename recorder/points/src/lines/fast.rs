@@ -1,113 +1,190 @@
-//! The fast path: lines that look like earlier ones, straight from bytes into columns.
+//! The fast path of line protocol: lines that look like earlier ones go straight from bytes into
+//! columns.
+//!
+//! A line is `head fields [timestamp]`, where the *head* is the measurement with the tags. The head
+//! is looked up in the series cache, and the fields in the measurement's *shape*, which lists them
+//! in the order of earlier lines. Throughout this file, `None` means that the slow path must read
+//! the line, because it is unusual, invalid or incomplete.
 
+use std::ops::Range;
+
+use tidewire_line::MAX_COLUMNS;
 use tidewire_table::{Kind, Rows, Value};
 
-use super::Lines;
-use super::head::{self, Head};
-use super::shape::Shape;
-use super::slow::MAX_COLUMNS;
+use super::head::{PlainHead, head_len};
+use super::shape::LineShape;
+use super::{Lines, TableShape};
 use crate::heads::{HeadCache, NewHead};
 use crate::number;
+use crate::position::skip_line_end;
 
-enum Series<'l> {
-    HeadCache(u32),
-    /// Not resolved yet.
-    Unknown(Head<'l>),
+/// What the head of the current line says.
+struct LineHead<'l> {
+    len: usize,
+    tag_count: u32,
+    series: HeadSeries<'l>,
+}
+
+enum HeadSeries<'l> {
+    Cached(u32),
+    /// The series is resolved last, so that an invalid line does not create one.
+    Uncached(PlainHead<'l>),
+}
+
+/// The fields that the current line has set, as runs of indices into its shape. A line whose fields
+/// come in the predicted order is one run, and needs no allocation.
+#[derive(Debug, Default)]
+pub struct FieldRuns {
+    current: Range<usize>,
+    earlier: Vec<Range<usize>>,
+}
+
+impl FieldRuns {
+    #[inline]
+    pub fn clear(&mut self) {
+        self.earlier.clear();
+        self.current = 0..0;
+    }
+
+    #[inline]
+    fn begin_run(&mut self, field: usize) {
+        let finished = std::mem::replace(&mut self.current, field..field);
+        self.earlier.push(finished);
+    }
 }
 
 impl Lines<'_> {
-    /// Reads the line that begins at `start` and returns the next offset. `None`, with nothing added, for the slow
-    /// path.
-    pub(super) fn fast_line(
+    /// Adds the line that begins at `start`, and returns the offset of the next one. After `None`,
+    /// the caller must call [`Self::roll_back_fast_line`].
+    pub(super) fn read_fast_line(
         &mut self,
-        known: &HeadCache,
+        cache: &HeadCache,
         bytes: &[u8],
         start: usize,
     ) -> Option<usize> {
-        self.begun.clear();
-        self.run = 0..0;
-        let line = &bytes[start..];
-        let found = match known.expect(self.head + 1, self.space, line) {
-            Some(head) => Ok((self.head + 1, head)),
-            None => {
-                let text = &line[..head::end(line)?];
-                known.find(self.space, text).ok_or(text)
-            }
-        };
-        let (len, tags, series) = match found {
-            Ok((index, head)) => {
-                self.head = index;
-                if self.latest.0 != head.table {
-                    self.latest = (head.table, *self.tables.get(&head.table)?);
-                }
-                (head.len(), head.tags, Series::HeadCache(head.series))
-            }
-            Err(text) => {
-                let head = Head::read(text)?;
-                self.latest = *self.names.get(head.measurement)?;
-                (text.len(), head.tags.len() as u32, Series::Unknown(head))
-            }
-        };
-        let shape = &mut self.shapes[self.latest.1];
-        let rows = self.batch.at(shape.index);
-        let (mut at, mut expected, mut count) = (start + len + 1, 0, tags as usize);
-        let time = loop {
-            let rest = bytes.get(at..)?;
-            let index = match shape.fields.get(expected) {
-                Some(field) if field.name.begins(rest) => expected,
+        self.set_fields.clear();
+        let head = self.read_head(cache, &bytes[start..])?;
+        let shape = &mut self.shapes[self.current.shape];
+        let rows = self.batch.at(shape.batch_index);
+
+        // `offset` is always at the delimiter after what has been read.
+        let mut offset = start + head.len;
+        let mut predicted = 0;
+        let mut column_count = head.tag_count as usize;
+        let has_timestamp = loop {
+            let name_start = offset + 1;
+            let rest = bytes.get(name_start..)?;
+            let index = match shape.fields.get(predicted) {
+                Some(field) if field.name.is_prefix_of(rest) => predicted,
                 _ => unexpected_field(rest, shape, rows, &mut self.cells_left)?,
             };
-            if index != expected {
-                self.begun.push(std::mem::replace(&mut self.run, index..index));
+            if index != predicted {
+                self.set_fields.begin_run(index);
             }
-            expected = index + 1;
-            self.run.end = expected;
+            predicted = index + 1;
+            self.set_fields.current.end = predicted;
+
             let field = &mut shape.fields[index];
-            if field.line == self.line {
+            let is_duplicate = field.last_line == self.line_number;
+            if is_duplicate {
                 return None;
             }
-            field.line = self.line;
-            let start = at + field.name.len();
-            let (end, next) = value(bytes, start, field.kind, rows, field.column)?;
-            count += 1;
-            at = end + 1;
-            match next {
-                b',' => {}
-                b' ' => {
-                    let (time, end) = number::signed(bytes, at)?;
-                    at = end;
-                    break self.target.time(time)?;
-                }
-                _ => {
-                    at = end;
-                    break self.target.now;
-                }
+            field.last_line = self.line_number;
+
+            let value_start = name_start + field.name.len();
+            let (value_end, delimiter) =
+                read_value(bytes, value_start, field.kind, rows, field.column)?;
+            column_count += 1;
+            offset = value_end;
+            if delimiter != b',' {
+                break delimiter == b' ';
             }
         };
-        let next = match (bytes.get(at)?, bytes.get(at + 1)) {
-            (b'\n', _) => at + 1,
-            (b'\r', Some(b'\n')) => at + 2,
-            _ => return None,
+
+        let time = if has_timestamp {
+            let (timestamp, timestamp_end) = number::signed(bytes, offset + 1)?;
+            offset = timestamp_end;
+            self.target.time(timestamp)?
+        } else {
+            self.target.now
         };
-        if count > MAX_COLUMNS || time < self.target.since {
+        let next_line = skip_line_end(bytes, offset)?;
+        if column_count > MAX_COLUMNS || time < self.target.since {
             return None;
         }
-        let series = match series {
-            Series::HeadCache(series) => series,
-            Series::Unknown(head) => {
-                if !rows.table().takes(head.tags.iter().map(|(name, _)| *name)) {
+
+        let series = match head.series {
+            HeadSeries::Cached(series) => series,
+            HeadSeries::Uncached(PlainHead { tags, .. }) => {
+                if !rows.table().takes(tags.iter().map(|(name, _)| *name)) {
                     return None;
                 }
-                let series = rows.series(head.tags.iter().copied());
-                let text = start..start + len;
-                self.new.push(NewHead { text, table: self.latest.0, series, tags });
+                let series = rows.series(tags.iter().copied());
+                self.new_heads.push(NewHead {
+                    text: start..start + head.len,
+                    table: self.current.table,
+                    series,
+                    tag_count: head.tag_count,
+                });
                 series
             }
         };
         rows.end(series, time);
-        shape.rows += 1;
+        shape.row_count += 1;
         self.cells_left -= shape.fields.len() as i64;
-        Some(next)
+        Some(next_line)
+    }
+
+    /// Reads the head that `line` begins with, and makes its table the current one. The table must
+    /// be in the batch already.
+    #[inline(always)]
+    fn read_head<'l>(&mut self, cache: &HeadCache, line: &'l [u8]) -> Option<LineHead<'l>> {
+        // Clients tend to send their series in the same order each time.
+        let predicted = self.previous_head + 1;
+        let (index, head) = match cache.match_line(predicted, self.namespace, line) {
+            Some(head) => (predicted, head),
+            None => {
+                let text = &line[..head_len(line)?];
+                match cache.find(self.namespace, text) {
+                    Some(found) => found,
+                    None => return self.read_uncached_head(text),
+                }
+            }
+        };
+
+        self.previous_head = index;
+        if self.current.table != head.table {
+            let shape = *self.shape_by_table.get(&head.table)?;
+            self.current = TableShape { table: head.table, shape };
+        }
+        Some(LineHead {
+            len: head.len(),
+            tag_count: head.tag_count,
+            series: HeadSeries::Cached(head.series),
+        })
+    }
+
+    #[inline(always)]
+    fn read_uncached_head<'l>(&mut self, text: &'l [u8]) -> Option<LineHead<'l>> {
+        let head = PlainHead::parse(text)?;
+        self.current = *self.shape_by_measurement.get(head.measurement)?;
+        Some(LineHead {
+            len: text.len(),
+            tag_count: head.tags.len() as u32,
+            series: HeadSeries::Uncached(head),
+        })
+    }
+
+    /// Removes the values of a line on which the fast path has given up, if there are any.
+    pub(super) fn roll_back_fast_line(&mut self) {
+        let Some(shape) = self.shapes.get(self.current.shape) else { return };
+        let rows = self.batch.at(shape.batch_index);
+        for run in self.set_fields.earlier.iter().chain([&self.set_fields.current]) {
+            for field in &shape.fields[run.clone()] {
+                rows.unset(field.column);
+            }
+        }
+        self.set_fields.clear();
     }
 }
 
@@ -116,7 +193,7 @@ impl Lines<'_> {
 #[inline(never)]
 fn unexpected_field(
     rest: &[u8],
-    shape: &mut Shape,
+    shape: &mut LineShape,
     rows: &mut Rows,
     cells_left: &mut i64,
 ) -> Option<usize> {
@@ -125,19 +202,19 @@ fn unexpected_field(
         return Some(index);
     }
     let cells_before = shape.cell_count();
-    let index = shape.adopt(written, rows)?;
+    let index = shape.adopt_from_table(written, rows)?;
     *cells_left -= shape.cell_count() - cells_before;
     Some(index)
 }
 
 /// The name that `rest` begins with, including its `=`.
 fn written_name(rest: &[u8]) -> Option<&[u8]> {
-    let mut before = b'=';
+    let mut previous_byte = b'=';
     for (end, byte) in rest.iter().enumerate() {
         match byte {
-            b'=' if before != b'\\' => return Some(&rest[..=end]),
+            b'=' if previous_byte != b'\\' => return Some(&rest[..=end]),
             b'\n' => return None,
-            _ => before = *byte,
+            _ => previous_byte = *byte,
         }
     }
     None
@@ -145,7 +222,7 @@ fn written_name(rest: &[u8]) -> Option<&[u8]> {
 
 /// Reads a value of a type into a column, and returns the offset after it and the byte there.
 #[inline]
-fn value(
+fn read_value(
     bytes: &[u8],
     start: usize,
     kind: Kind,
@@ -164,14 +241,15 @@ fn value(
             Some((end, *bytes.get(end)?))
         }
         _ => {
-            let (value, end) = other(bytes, start, kind)?;
+            let (value, end) = parse_rare_value(bytes, start, kind)?;
             rows.set(column, value);
             Some((end, *bytes.get(end)?))
         }
     }
 }
 
-fn other(bytes: &[u8], start: usize, kind: Kind) -> Option<(Value<'_>, usize)> {
+/// Parses a value that is neither a float nor a signed integer. Also returns the offset after it.
+fn parse_rare_value(bytes: &[u8], start: usize, kind: Kind) -> Option<(Value<'_>, usize)> {
     match kind {
         Kind::Float | Kind::Integer => None,
         Kind::Unsigned => {
@@ -179,7 +257,7 @@ fn other(bytes: &[u8], start: usize, kind: Kind) -> Option<(Value<'_>, usize)> {
             Some((Value::Unsigned(value), end))
         }
         Kind::Boolean => {
-            let end = start + bytes[start..].iter().position(|byte| number::is_end(*byte))?;
+            let end = start + bytes[start..].iter().position(|byte| number::ends_value(*byte))?;
             let value = match &bytes[start..end] {
                 b"t" | b"T" | b"true" | b"True" | b"TRUE" => true,
                 b"f" | b"F" | b"false" | b"False" | b"FALSE" => false,
@@ -190,9 +268,13 @@ fn other(bytes: &[u8], start: usize, kind: Kind) -> Option<(Value<'_>, usize)> {
         Kind::Text => {
             let text = bytes.get(start..)?.strip_prefix(b"\"")?;
             let end = text.iter().position(|byte| matches!(byte, b'"' | b'\\' | b'\n' | 0))?;
-            let closed = text[end] == b'"';
-            let text = std::str::from_utf8(&text[..end]).ok().filter(|_| closed)?;
-            Some((Value::Text(text), start + end + 2))
+            // Escapes, line feeds and NULs are left to the slow path.
+            if text[end] != b'"' {
+                return None;
+            }
+            let text = std::str::from_utf8(&text[..end]).ok()?;
+            let len_with_quotes = end + 2;
+            Some((Value::Text(text), start + len_with_quotes))
         }
     }
 }

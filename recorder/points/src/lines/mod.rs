@@ -1,29 +1,31 @@
-//! Line protocol into columns.
+//! Reads InfluxDB's line protocol into columns, alternating between two paths.
 //!
-//! `fast` reads a line that looks like earlier ones: its head is cached, and its fields have names and types that the
-//! table knows. It gives up at anything else. `slow` then parses the line completely and explains any error; what
-//! it learns lets the next such line take the fast path.
+//! `fast` reads a line that looks like earlier ones: its table is in the batch, and its fields have
+//! names and types that the table knows. It gives up at anything else. `slow` then parses the line
+//! completely and explains any error, and `insert` adds it. What that learns lets the next such
+//! line take the fast path.
+//!
+//! The *head* of a line is its measurement and tags, unparsed; a shared cache maps heads to series.
+//! A *shape* lists the fields that the lines of one measurement have had in the current batch.
 
 mod contexts;
 mod fast;
 mod head;
+mod insert;
 mod shape;
 mod slow;
 
-use std::borrow::Cow;
-use std::ops::Range;
-
 use hashbrown::HashMap;
 use parking_lot::RwLockReadGuard;
-use tidewire_table::{Batch, Column, Kind, LogicalType, TIME, Table, Value};
+use tidewire_table::Batch;
 
-use crate::heads::{NewHead, WireFormat};
-use crate::report::quote;
-use crate::row_builder::{MAX_BATCH_CELLS, NEW_HEADS_PER_FLUSH};
+use crate::heads::{NEW_HEADS_PER_FLUSH, NewHead, WireFormat};
+use crate::row_builder::MAX_BATCH_CELLS;
 use crate::{Heads, Refusal, Report, Target};
-use contexts::Contexts;
-use shape::Shape;
-use slow::{FieldValue, Line, SlowParser};
+use contexts::ExportContexts;
+use fast::FieldRuns;
+use shape::LineShape;
+use slow::{ParsedLine, SlowParser};
 
 /// Reads line protocol into a batch.
 ///
@@ -44,88 +46,105 @@ use slow::{FieldValue, Line, SlowParser};
 /// ```
 #[derive(Debug)]
 pub struct Lines<'a> {
-    heads: &'a Heads,
     target: Target<'a>,
-    /// The namespace in the series cache.
-    space: u32,
     batch: Batch,
-    shapes: Vec<Shape>,
-    /// Indices into `shapes`, by table ID.
-    tables: HashMap<u32, usize>,
-    /// The same by the measurement.
-    names: HashMap<String, (u32, usize)>,
-    /// Table and shape of the previous line.
-    latest: (u32, usize),
-    /// The consecutive fields of the shape that the fast path has read from the current line.
-    run: Range<usize>,
-    /// Earlier such runs of the line.
-    begun: Vec<Range<usize>>,
-    /// Heads that are not cached yet.
-    new: Vec<NewHead>,
-    /// The cache index of the previous line's head.
-    head: usize,
-    slow: SlowParser,
-    /// The number of the line, from 1.
-    line: u64,
+    /// How many more cells the batch has room for. The line that fills it makes this negative.
     cells_left: i64,
-    contexts: Contexts,
+
+    heads: &'a Heads,
+    /// This reader's namespace in the series cache.
+    namespace: u32,
+    /// Heads in the current chunk that are not cached yet.
+    new_heads: Vec<NewHead>,
+    /// The cache index of the previous line's head.
+    previous_head: usize,
+
+    shapes: Vec<LineShape>,
+    /// Indices into `shapes`, by table ID.
+    shape_by_table: HashMap<u32, usize>,
+    shape_by_measurement: HashMap<String, TableShape>,
+    /// The table of the line that the fast path has begun last.
+    current: TableShape,
+    /// The fields to clear if the fast path gives up on that line.
+    set_fields: FieldRuns,
+
+    slow: SlowParser,
+    /// The number of the current line, from 1.
+    line_number: u64,
+    contexts: ExportContexts,
+    /// Whether a field with a new type gets another column instead of being rejected.
     pub(crate) may_change_types: bool,
+    /// The time of the oldest line that was rejected as older than its retention policy.
     pub(crate) oldest_expired: Option<i64>,
     pub(crate) report: Report,
 }
 
+/// A table's ID and the index of its shape.
+#[derive(Clone, Copy, Debug)]
+struct TableShape {
+    table: u32,
+    shape: usize,
+}
+
+impl TableShape {
+    /// Matches no table, so that the next line looks up its shape.
+    const NONE: Self = Self { table: u32::MAX, shape: 0 };
+}
+
 impl<'a> Lines<'a> {
-    /// As [`crate::Reader::set_now`].
+    /// Sets the timestamp of further lines that have none.
     pub(crate) fn set_now(&mut self, now: i64) {
         self.target.now = now;
     }
 
-    /// Creates a reader that adds lines to a batch. All readers for one registry should share `heads`.
+    /// Creates a reader that adds lines to a batch. All readers for one registry should share
+    /// `heads`.
     pub fn new(heads: &'a Heads, batch: Batch, target: Target<'a>) -> Self {
-        let space = heads.space(WireFormat::Lines, target.database, target.policy);
         Self {
-            heads,
             target,
-            space,
             batch,
-            shapes: Vec::new(),
-            tables: HashMap::new(),
-            names: HashMap::new(),
-            latest: (u32::MAX, 0),
-            run: 0..0,
-            begun: Vec::new(),
-            new: Vec::new(),
-            head: 0,
-            slow: SlowParser::default(),
-            line: 1,
             cells_left: MAX_BATCH_CELLS,
-            contexts: Contexts::default(),
+            heads,
+            namespace: heads.namespace(WireFormat::Lines, target.database, target.policy),
+            new_heads: Vec::new(),
+            previous_head: 0,
+            shapes: Vec::new(),
+            shape_by_table: HashMap::new(),
+            shape_by_measurement: HashMap::new(),
+            current: TableShape::NONE,
+            set_fields: FieldRuns::default(),
+            slow: SlowParser::default(),
+            line_number: 1,
+            contexts: ExportContexts::default(),
             may_change_types: false,
             oldest_expired: None,
             report: Report::default(),
         }
     }
 
-    /// Reads complete lines and returns the number of bytes consumed. Pass the remainder again with the bytes that
-    /// follow. There is a remainder if the batch is full, or if a line is incomplete and these are not the `last`
-    /// bytes.
+    /// Reads complete lines and returns the number of bytes consumed. Pass the remainder again with
+    /// the bytes that follow. There is a remainder if the batch is full, or if a line is incomplete
+    /// and these are not the `last` bytes.
     pub fn read(&mut self, bytes: &[u8], last: bool) -> usize {
-        let mut at = 0;
         if !self.slow.should_retry(bytes, last) {
-            return at;
+            return 0;
         }
-        while at < bytes.len() && !self.is_full() {
+
+        let mut offset = 0;
+        while offset < bytes.len() && !self.is_full() {
+            // Only the slow path continues an open string, and rejects the lines of another
+            // database in an export.
             if !self.slow.is_string_open() && !self.contexts.is_foreign() {
-                at = self.read_fast(bytes, at);
+                offset = self.read_fast(bytes, offset);
             }
-            if at < bytes.len() && !self.is_full() {
-                match self.read_slow(&bytes[at..], last) {
-                    Some(len) => at += len,
+            if offset < bytes.len() && !self.is_full() {
+                match self.read_slow(&bytes[offset..], last) {
+                    Some(len) => offset += len,
                     None => break,
                 }
             }
         }
-        at
+        offset
     }
 
     /// Whether the batch must be [taken](Self::take) before more lines are read.
@@ -136,11 +155,11 @@ impl<'a> Lines<'a> {
     /// Returns the rows so far, and continues with an empty batch.
     pub fn take(&mut self, next: Batch) -> Batch {
         self.shapes.clear();
-        self.tables.clear();
-        self.names.clear();
-        self.begun.clear();
-        self.run = 0..0;
-        (self.latest, self.cells_left) = ((u32::MAX, 0), MAX_BATCH_CELLS);
+        self.shape_by_table.clear();
+        self.shape_by_measurement.clear();
+        self.set_fields.clear();
+        self.current = TableShape::NONE;
+        self.cells_left = MAX_BATCH_CELLS;
         std::mem::replace(&mut self.batch, next)
     }
 
@@ -149,207 +168,61 @@ impl<'a> Lines<'a> {
         (self.batch, self.report)
     }
 
-    /// Reads lines from `at` on until one needs the slow path, and returns its offset.
-    fn read_fast(&mut self, bytes: &[u8], mut at: usize) -> usize {
+    /// Reads lines from `offset` on until one needs the slow path, and returns its offset.
+    fn read_fast(&mut self, bytes: &[u8], mut offset: usize) -> usize {
+        let heads = self.heads;
         loop {
-            let heads = self.heads;
-            let mut known = heads.known.read();
-            let mut is_usual = true;
-            while is_usual
-                && at < bytes.len()
+            let mut cache = heads.cache.read();
+            let mut needs_slow_path = false;
+            while !needs_slow_path
+                && offset < bytes.len()
                 && !self.is_full()
-                && self.new.len() < NEW_HEADS_PER_FLUSH
+                && self.new_heads.len() < NEW_HEADS_PER_FLUSH
             {
-                match self.fast_line(&known, bytes, at) {
-                    Some(next) => {
-                        (at, self.line) = (next, self.line + 1);
+                match self.read_fast_line(&cache, bytes, offset) {
+                    Some(next_line) => {
+                        offset = next_line;
+                        self.line_number += 1;
                         self.report.taken += 1;
                     }
-                    None => is_usual = false,
+                    None => needs_slow_path = true,
                 }
-                RwLockReadGuard::bump(&mut known);
+                // Another reader may be waiting to add its heads.
+                RwLockReadGuard::bump(&mut cache);
             }
-            drop(known);
-            let is_paused = self.new.len() == NEW_HEADS_PER_FLUSH;
-            if !self.new.is_empty() {
-                heads.add(self.space, bytes, self.new.drain(..));
+            // Adding heads takes the write lock.
+            drop(cache);
+
+            let stopped_for_flush = self.new_heads.len() == NEW_HEADS_PER_FLUSH;
+            if !self.new_heads.is_empty() {
+                heads.add(self.namespace, bytes, self.new_heads.drain(..));
             }
-            if !is_usual || !is_paused {
-                return at;
+            if needs_slow_path || !stopped_for_flush {
+                return offset;
             }
         }
     }
 
     /// Reads one line and returns its length with the line feed; `None` if it is incomplete.
     fn read_slow(&mut self, bytes: &[u8], last: bool) -> Option<usize> {
-        // The fast path may have begun a row.
-        if let Some(shape) = self.shapes.get(self.latest.1) {
-            let rows = self.batch.at(shape.index);
-            for run in self.begun.drain(..).chain([std::mem::take(&mut self.run)]) {
-                shape.fields[run].iter().for_each(|field| rows.unset(field.column));
-            }
-        }
-        let (line, read) = self.slow.read(bytes, last)?;
-        match read {
+        self.roll_back_fast_line();
+
+        let ParsedLine { text, point } = self.slow.read(bytes, last)?;
+        match point {
             Ok(Some(_)) if self.contexts.is_foreign() => {
-                self.report.refuse(|| Refusal::Unparsable {
-                    line: self.line,
-                    text: quote(line),
-                    reason: self.contexts.reason(),
+                self.report.refuse_line(|| {
+                    Refusal::unparsable(self.line_number, text, self.contexts.refusal_reason())
                 });
             }
-            Ok(Some(read)) => self.put(line, &read),
-            Ok(None) => self.contexts.comment(line, self.report.taken),
-            Err(reason) => self.report.refuse(|| Refusal::Unparsable {
-                line: self.line,
-                text: quote(line),
-                reason,
-            }),
+            Ok(Some(point)) => self.insert(text, &point),
+            Ok(None) => self.contexts.read_comment(text, self.report.taken),
+            Err(error) => self.report.refuse_syntax(self.line_number, text, error),
         }
-        self.line += 1 + line.iter().filter(|byte| **byte == b'\n').count() as u64;
-        Some((line.len() + 1).min(bytes.len()))
-    }
 
-    /// Adds a parsed line, and caches its head and fields.
-    fn put(&mut self, text: &[u8], line: &Line<'_>) {
-        let number = self.line;
-        let time = match line.timestamp {
-            None => self.target.now,
-            Some(time) => match self.target.time(time) {
-                Some(time) => time,
-                None => {
-                    let reason = "its time is beyond 64 bits of nanoseconds: is `precision` right?";
-                    return self.report.refuse(|| Refusal::Unparsable {
-                        line: number,
-                        text: quote(text),
-                        reason: reason.into(),
-                    });
-                }
-            },
-        };
-        if time < self.target.since {
-            self.oldest_expired = Some(self.oldest_expired.map_or(time, |oldest| oldest.min(time)));
-            return self.report.refuse(|| Refusal::TooOld { line: number });
-        }
-        let is_tag = line.tags.iter().any(|(name, _)| name == TIME);
-        if is_tag || line.fields.iter().any(|(name, _)| name == TIME) {
-            let measurement = line.measurement.clone().into_owned();
-            return self.report.refuse(|| Refusal::Name { line: number, measurement, is_tag });
-        }
-        let index = self.batch.place(&self.target.table(&line.measurement));
-        let table = self.batch.at(index).table().clone();
-        if !table.takes(line.tags.iter().map(|(name, _)| &**name)) {
-            let measurement = line.measurement.clone().into_owned();
-            return self.report.refuse(|| Refusal::Tags { line: number, measurement });
-        }
-        let shape = *self.tables.entry(table.id).or_insert_with(|| {
-            self.shapes.push(Shape::new(index));
-            let shape = self.shapes.len() - 1;
-            self.names.insert(line.measurement.clone().into_owned(), (table.id, shape));
-            shape
-        });
-        let shape = &mut self.shapes[shape];
-        let written: Vec<Box<[u8]>> = line.fields.iter().map(|(name, _)| written(name)).collect();
-        let new: Vec<_> = (written.iter().zip(&line.fields))
-            .filter(|(written, (_, value))| {
-                shape.find(written).is_none_or(|at| shape.fields[at].kind != kind(value))
-            })
-            .map(|(written, (name, value))| {
-                (written, Column { name: (**name).into(), kind: kind(value) })
-            })
-            .collect();
-        self.batch.fetch_columns(&table, new.iter().map(|(_, column)| &*column.name));
-        if !self.may_change_types
-            && let Some((column, known)) = conflict(&table, new.iter().map(|(_, column)| column))
-        {
-            return self.report.refuse(|| Refusal::Conflict {
-                line: number,
-                measurement: line.measurement.clone().into_owned(),
-                field: column.name.to_string(),
-                found: column.kind,
-                known,
-            });
-        }
-        let rows = self.batch.at(index);
-        let cells_before = shape.cell_count();
-        for (written, column) in new {
-            let index = rows.column(&column.name, column.kind);
-            shape.add(written, index, column.kind);
-        }
-        self.cells_left -= shape.cell_count() - cells_before;
-        for (written, (_, value)) in written.iter().zip(&line.fields) {
-            let Some(at) = shape.find(written) else { continue };
-            rows.set(shape.fields[at].column, plain(value));
-        }
-        let series = rows.series(line.tags.iter().map(|(name, value)| (&**name, &**value)));
-        rows.end(series, time);
-        shape.rows += 1;
-        self.cells_left -= shape.fields.len() as i64;
-        self.report.taken += 1;
-        let start = text.len() - text.trim_ascii_start().len();
-        if let Some(end) = head::end(&text[start..]) {
-            let (text, tags) = (&text[start..start + end], line.tags.len() as u32);
-            let new = NewHead { text: 0..end, table: table.id, series, tags };
-            self.heads.add(self.space, text, [new]);
-        }
-    }
-}
-
-/// Adds columns to a table, all or none. Returns the first whose type conflicts, with its existing type. For a table
-/// with a write hook, the hook decides conflicts.
-fn conflict<'c>(
-    table: &Table,
-    columns: impl Iterator<Item = &'c Column> + Clone,
-) -> Option<(&'c Column, Kind)> {
-    let known = table.schema.read();
-    if columns.clone().all(|column| known.find(column).is_some()) {
-        return None;
-    }
-    drop(known);
-    // Two writers may add the same new field at once, and the second must see the first.
-    let mut known = table.schema.write();
-    let fits = |column: &Column| match known.logical_type(&column.name) {
-        Some(LogicalType::Decimal(_)) => column.kind.is_number(),
-        Some(_) => column.kind == Kind::Text,
-        None => false,
-    };
-    let other = |column: &&'c Column| {
-        known.find(column).is_none() && known.kind(&column.name).is_some() && !fits(column)
-    };
-    if let Some(column) = columns.clone().find(other).filter(|_| !table.is_watched()) {
-        return Some((column, known.kind(&column.name)?));
-    }
-    columns.for_each(|column| {
-        known.add(column);
-    });
-    None
-}
-
-/// A field's name as lines write it, with the `=`.
-fn written(name: &str) -> Box<[u8]> {
-    let mut written = Vec::with_capacity(name.len() + 1);
-    for byte in name.bytes() {
-        if matches!(byte, b',' | b'=' | b' ') {
-            written.push(b'\\');
-        }
-        written.push(byte);
-    }
-    written.push(b'=');
-    written.into()
-}
-
-fn kind(value: &FieldValue<'_>) -> Kind {
-    plain(value).kind()
-}
-
-fn plain<'v>(value: &'v FieldValue<'_>) -> Value<'v> {
-    match value {
-        FieldValue::Float(value) => Value::Float(*value),
-        FieldValue::Integer(value) => Value::Integer(*value),
-        FieldValue::Unsigned(value) => Value::Unsigned(*value),
-        FieldValue::Boolean(value) => Value::Boolean(*value),
-        FieldValue::String(Cow::Borrowed(text)) => Value::Text(text),
-        FieldValue::String(Cow::Owned(text)) => Value::Text(text),
+        let line_feeds_in_strings = text.iter().filter(|byte| **byte == b'\n').count();
+        self.line_number += 1 + line_feeds_in_strings as u64;
+        // The last line may lack its line feed.
+        Some((text.len() + 1).min(bytes.len()))
     }
 }
 
@@ -363,12 +236,12 @@ mod tests {
     fn scanned(text: &str, piece: usize) -> usize {
         let heads = Heads::default();
         let mut lines = Lines::new(&heads, Batch::new(Arc::default()), Target::default());
-        let (mut at, mut end) = (0, 0);
+        let (mut offset, mut end) = (0, 0);
         while end < text.len() {
             end = (end + piece).min(text.len());
-            at += lines.read(&text.as_bytes()[at..end], end == text.len());
+            offset += lines.read(&text.as_bytes()[offset..end], end == text.len());
         }
-        assert_eq!(at, text.len());
+        assert_eq!(offset, text.len());
         lines.slow.scanned
     }
 

@@ -1,7 +1,8 @@
 //! Prometheus remote write 1.0 and 2.0, and remote read.
 //!
-//! Samples are written through a [`Reader`](crate::Reader) for [`Format::Prometheus`](crate::Format::Prometheus). Read
-//! requests are decoded and their responses encoded here:
+//! Samples are written through a [`Reader`](crate::Reader) for
+//! [`Format::Prometheus`](crate::Format::Prometheus). Read requests are decoded and their responses
+//! encoded here:
 //!
 //! ```
 //! use tidewire_points::prometheus::{Comparison, ReadResponse, read_request};
@@ -22,6 +23,7 @@
 
 mod non_finite;
 mod read;
+pub(crate) mod schema;
 mod v2;
 pub(crate) mod write;
 

@@ -1,11 +1,13 @@
-//! NaN and infinite samples. They have their own field, so that they do not spoil sums and means of `value`.
+//! NaN and infinite samples. They have their own field, so that they do not spoil sums and means of
+//! `value`.
 
-/// The name of that field. It has `stale`, `NaN`, `+Inf` or `-Inf`.
+/// The name of the field for NaN and infinite samples. It holds `stale`, `NaN`, `+Inf` or `-Inf`.
 pub const NON_FINITE: &str = "non_finite";
 
 /// The NaN with which Prometheus marks the end of a series.
 const STALE: u64 = 0x7ff0_0000_0000_0002;
 
+/// The text that is stored for a sample that is not finite.
 pub(crate) fn name(value: f64) -> &'static str {
     match value {
         f64::INFINITY => "+Inf",
@@ -24,6 +26,6 @@ pub(crate) fn name(value: f64) -> &'static str {
 /// assert_eq!(non_finite_value("stale").map(f64::to_bits), Some(0x7ff0_0000_0000_0002));
 /// ```
 pub fn non_finite_value(text: &str) -> Option<f64> {
-    let all = [f64::INFINITY, f64::NEG_INFINITY, f64::from_bits(STALE), f64::NAN];
-    all.into_iter().find(|value| name(*value) == text)
+    let candidates = [f64::INFINITY, f64::NEG_INFINITY, f64::from_bits(STALE), f64::NAN];
+    candidates.into_iter().find(|value| name(*value) == text)
 }

@@ -1,8 +1,17 @@
-//! Points in Protocol Buffers, as `points.proto` describes them, and as Prometheus sends them.
+//! Reads points in Protocol Buffers, as `points.proto` describes them, and as Prometheus sends
+//! them.
 //!
-//! `wire` decodes fields, `point` reads one row, and `series` many. An invalid one does not affect the others.
+//! Either request is one message whose top-level fields, here called *parts*, are points or series.
+//! A part is decoded as soon as all its bytes have arrived: by `point`, by `series`, or by
+//! `prometheus::write`. An invalid part does not affect the others, but nothing can be read after
+//! an error in the framing of the parts.
 
+mod column;
+pub mod error;
+mod fields;
+pub mod head;
 mod point;
+mod schema;
 mod series;
 pub mod wire;
 
@@ -10,76 +19,29 @@ use parking_lot::RwLockReadGuard;
 use tidewire_table::{Batch, Value};
 
 use crate::heads::{HeadCache, WireFormat};
-use crate::prometheus::write;
-use crate::report::TOO_OLD;
-use crate::row_builder::{NameError, RowBuilder, check};
+use crate::prometheus::{self, schema::write_request};
+use crate::row_builder::RowBuilder;
 use crate::{Heads, PointError, Report, Target};
-pub use point::series as series_of;
-use wire::{Broken, Value as Plain, Wire};
+use error::{RejectedRows, Wrong};
+use wire::{Broken, Wire, WireValue};
 
 /// Reads the parts of a message that arrives in chunks.
 #[derive(Debug)]
-pub struct Protobuf<'a> {
+pub struct ProtobufReader<'a> {
     wire_format: WireFormat,
-    pub into: RowBuilder<'a>,
-    /// The numbers of points and series so far.
-    points: u64,
-    series: u64,
-    /// How many bytes the next one needs at least.
-    needed: usize,
+    pub builder: RowBuilder<'a>,
+    /// How many points and series have been read, valid or not. Errors use these as indices.
+    point_count: u64,
+    series_count: u64,
+    /// The incomplete part has at least this length.
+    needed_bytes: usize,
+    /// Whether the framing was invalid, after which all input is discarded.
     has_failed: bool,
     /// Scratch space for reordering a point's fields.
-    ordered: Vec<u8>,
+    scratch: Vec<u8>,
 }
 
-/// Why a point is rejected.
-#[derive(Debug)]
-pub struct Wrong {
-    /// Which part of it.
-    member: String,
-    reason: String,
-}
-
-impl From<Broken> for Wrong {
-    fn from(broken: Broken) -> Self {
-        Self::new("", broken.to_string())
-    }
-}
-
-impl Wrong {
-    pub fn new(member: impl Into<String>, reason: impl Into<String>) -> Self {
-        Self { member: member.into(), reason: reason.into() }
-    }
-
-    /// A field whose wire type differs from `points.proto`.
-    fn kind(member: &str) -> Self {
-        Self::new(member, "its type does not match points.proto")
-    }
-
-    /// A tag or field with an invalid name.
-    fn name(of: &str, name: &str, why: NameError) -> Self {
-        match why {
-            NameError::Empty => Self::new(of, "expected a name for each value"),
-            NameError::Time => {
-                let reason = "each point has a time of its own: give this another name";
-                Self::new(format!("{of}.{name}"), reason)
-            }
-        }
-    }
-
-    fn old() -> Self {
-        Self::new("time", TOO_OLD)
-    }
-}
-
-impl From<Wrong> for PointError {
-    fn from(invalid: Wrong) -> Self {
-        let member = Some(invalid.member).filter(|member| !member.is_empty());
-        Self { member, ..Self::new(invalid.reason) }
-    }
-}
-
-impl<'a> Protobuf<'a> {
+impl<'a> ProtobufReader<'a> {
     pub fn new(
         wire_format: WireFormat,
         heads: &'a Heads,
@@ -88,154 +50,137 @@ impl<'a> Protobuf<'a> {
     ) -> Self {
         Self {
             wire_format,
-            into: RowBuilder::new(heads, wire_format, batch, target),
-            points: 0,
-            series: 0,
-            needed: 0,
+            builder: RowBuilder::new(heads, wire_format, batch, target),
+            point_count: 0,
+            series_count: 0,
+            needed_bytes: 0,
             has_failed: false,
-            ordered: Vec::new(),
+            scratch: Vec::new(),
         }
     }
 
-    pub fn read(&mut self, bytes: &[u8], last: bool) -> usize {
+    /// Reads complete parts and returns the number of bytes consumed. The caller passes the rest
+    /// again.
+    pub fn read(&mut self, bytes: &[u8], is_last: bool) -> usize {
         if self.has_failed {
             return bytes.len();
         }
-        if bytes.len() < self.needed && !last {
+        if bytes.len() < self.needed_bytes && !is_last {
             return 0;
         }
-        self.needed = 0;
-        let heads = self.into.heads;
-        let mut known = heads.known.read();
+        self.needed_bytes = 0;
+
+        let heads = self.builder.heads;
+        let mut cache = heads.cache.read();
         let mut wire = Wire::new(bytes);
         while !self.is_full() {
-            if self.into.should_flush_heads() {
-                drop(known);
-                self.into.flush_heads();
-                known = heads.known.read();
+            if self.builder.should_flush_heads() {
+                // Flushing takes the write lock of the series cache.
+                drop(cache);
+                self.builder.flush_heads();
+                cache = heads.cache.read();
             }
-            let begin = wire.at;
+
+            let part_start = wire.offset;
             match wire.next() {
                 Ok(None) => break,
-                Ok(Some((field, Plain::Bytes(part)))) => match (self.wire_format, field) {
-                    (WireFormat::Prometheus, 1) => self.samples(&known, part),
-                    // Metric metadata is ignored.
-                    (WireFormat::Prometheus, _) => {}
-                    (_, 1) => self.point(&known, part),
-                    (_, 2) => self.series(&known, part),
-                    _ => {}
-                },
+                Ok(Some((field, WireValue::Bytes(part)))) => self.read_part(&cache, field, part),
                 Ok(Some(_)) => {}
-                Err(Broken::Short(needed)) if !last => {
-                    wire.at = begin;
-                    self.needed = needed - begin;
+                Err(Broken::Short(part_end)) if !is_last => {
+                    wire.offset = part_start;
+                    self.needed_bytes = part_end - part_start;
                     break;
                 }
                 Err(broken) => {
-                    let is_json = self.points + self.series == 0 && matches!(bytes[0], b'{' | b'[');
-                    let reason = match is_json {
-                        true => {
-                            "this looks like JSON: name its content type, application/json".into()
-                        }
-                        false => format!("{broken}: nothing after this position could be read"),
-                    };
-                    let index = Some(self.points + self.series);
-                    self.into
-                        .report
-                        .point_error(|| PointError { index, ..PointError::new(reason) });
-                    (self.has_failed, wire.at) = (true, bytes.len());
+                    self.fail(bytes, broken);
+                    wire.offset = bytes.len();
                     break;
                 }
             }
-            RwLockReadGuard::bump(&mut known);
+            // Another reader may be waiting to add to the series cache.
+            RwLockReadGuard::bump(&mut cache);
         }
-        drop(known);
-        self.into.flush_heads();
-        wire.at
+
+        drop(cache);
+        self.builder.flush_heads();
+        wire.offset
     }
 
     pub fn is_full(&self) -> bool {
-        self.into.is_full()
+        self.builder.is_full()
     }
 
     pub fn take(&mut self, next: Batch) -> Batch {
-        self.into.take(next)
+        self.builder.take(next)
     }
 
     pub fn end(self) -> (Batch, Report) {
-        (self.into.batch, self.into.report)
+        (self.builder.batch, self.builder.report)
     }
 
-    fn point(&mut self, known: &HeadCache, message: &[u8]) {
-        if let Err(invalid) = point::read(&mut self.into, known, &mut self.ordered, message) {
-            let index = Some(self.points);
-            self.into.report.point_error(|| PointError { index, ..invalid.into() });
-        }
-        self.points += 1;
+    /// Reports invalid framing in the chunk `bytes`, and gives up on the request.
+    fn fail(&mut self, bytes: &[u8], broken: Broken) {
+        let part_count = self.point_count + self.series_count;
+        let reason = if part_count == 0 && matches!(bytes[0], b'{' | b'[') {
+            "this looks like JSON: name its content type, application/json".into()
+        } else {
+            format!("{broken}: nothing after this position could be read")
+        };
+        let index = Some(part_count);
+        self.builder.report.refuse_point(|| PointError { index, ..PointError::new(reason) });
+        self.has_failed = true;
     }
 
-    fn series(&mut self, known: &HeadCache, message: &[u8]) {
-        let (index, report) = (self.series, series::read(&mut self.into, known, message));
-        if let Err((invalid, rows)) = report {
-            let prefix = format!("series[{index}].{}", invalid.member);
-            let member = Some(prefix.trim_end_matches('.').to_owned());
-            self.into
-                .report
-                .point_error(|| PointError { member, ..PointError::new(invalid.reason) });
-            self.into.report.refused += rows.max(1) - 1;
+    #[inline]
+    fn read_part(&mut self, cache: &HeadCache, field: u32, part: &[u8]) {
+        match (self.wire_format, field) {
+            (WireFormat::Prometheus, write_request::SERIES) => {
+                self.read_prometheus_series(cache, part)
+            }
+            // Metric metadata is ignored.
+            (WireFormat::Prometheus, _) => {}
+            (_, schema::points::POINT) => self.read_point(cache, part),
+            (_, schema::points::SERIES) => self.read_series(cache, part),
+            _ => {}
         }
-        self.series += 1;
     }
 
-    /// The samples of a Prometheus series.
-    fn samples(&mut self, known: &HeadCache, message: &[u8]) {
-        if let Err((invalid, samples)) = write::read(&mut self.into, known, message) {
-            let index = Some(self.series);
-            self.into.report.point_error(|| PointError { index, ..invalid.into() });
-            self.into.report.refused += samples.max(1) - 1;
+    fn read_point(&mut self, cache: &HeadCache, message: &[u8]) {
+        if let Err(error) = point::read(&mut self.builder, cache, &mut self.scratch, message) {
+            let index = Some(self.point_count);
+            self.builder.report.refuse_point(|| PointError { index, ..error.into() });
         }
-        self.series += 1;
+        self.point_count += 1;
+    }
+
+    fn read_series(&mut self, cache: &HeadCache, message: &[u8]) {
+        let result = series::read(&mut self.builder, cache, message);
+        if let Err(RejectedRows { error, row_count }) = result {
+            let path = format!("series[{}].{}", self.series_count, error.member);
+            // An error of the whole series has no member, which leaves a dot at the end.
+            let member = Some(path.trim_end_matches('.').to_owned());
+            self.builder.report.refuse_points(row_count, || PointError { member, ..error.into() });
+        }
+        self.series_count += 1;
+    }
+
+    fn read_prometheus_series(&mut self, cache: &HeadCache, message: &[u8]) {
+        let result = prometheus::write::read(&mut self.builder, cache, message);
+        if let Err(RejectedRows { error, row_count }) = result {
+            let index = Some(self.series_count);
+            self.builder.report.refuse_points(row_count, || PointError { index, ..error.into() });
+        }
+        self.series_count += 1;
     }
 }
 
 /// Decodes a string; `member` names it in errors.
-fn text<'b>(value: Plain<'b>, member: &str) -> Result<&'b str, Wrong> {
-    let Plain::Bytes(bytes) = value else { return Err(Wrong::kind(member)) };
+fn decode_string<'b>(value: WireValue<'b>, member: &str) -> Result<&'b str, Wrong> {
+    let WireValue::Bytes(bytes) = value else { return Err(Wrong::wire_type(member)) };
     std::str::from_utf8(bytes).map_err(|_| Wrong::new(member, "expected UTF-8"))
 }
 
-pub fn measurement(bytes: &[u8]) -> Result<&str, Wrong> {
-    let name = text(Plain::Bytes(bytes), "measurement")?;
-    match name.is_empty() || name.contains('\0') {
-        true => Err(Wrong::new("measurement", "expected a name")),
-        false => Ok(name),
-    }
-}
-
-/// Decodes tags from consecutive map entries, each with its key. The last entry of a name wins.
-fn tags(entries: &[u8]) -> Result<Vec<(&str, &str)>, Wrong> {
-    let (mut tags, mut wire) = (Vec::with_capacity(16), Wire::new(entries));
-    while let Some((_, entry)) = wire.next()? {
-        let Plain::Bytes(entry) = entry else { return Err(Wrong::kind("tags")) };
-        let (mut name, mut tag, mut entry) = ("", "", Wire::new(entry));
-        while let Some((field, value)) = entry.next()? {
-            match field {
-                1 => name = text(value, "tags")?,
-                2 => tag = text(value, "tags")?,
-                _ => {}
-            }
-        }
-        check(name).map_err(|why| Wrong::name("tags", name, why))?;
-        tags.push((name, tag));
-    }
-    // Keep the last entry of each name.
-    tags.reverse();
-    tags.sort_by_key(|(name, _)| *name);
-    tags.dedup_by_key(|(name, _)| *name);
-    Ok(tags)
-}
-
 /// A float as a value, unless it is NaN or infinite.
-fn finite(number: f64) -> Option<Value<'static>> {
+fn finite_value(number: f64) -> Option<Value<'static>> {
     number.is_finite().then_some(Value::Float(number))
 }

@@ -1,20 +1,48 @@
-//! The Protocol Buffers wire format.
+//! Reads and writes the Protocol Buffers wire format, without a schema and without copying.
+//!
+//! A message is a sequence of fields. Each begins with a *key*, `field number << 3 | wire type`,
+//! and the wire type says how the value after it is encoded. Keys, lengths and most integers are
+//! *varints*: seven bits in each byte, lowest first, with the top bit set in all bytes but the
+//! last.
 
 use std::fmt;
 
+// These are the wire types.
+pub const VARINT: u8 = 0;
+pub const FIXED64: u8 = 1;
+pub const DELIMITED: u8 = 2;
+const GROUP_START: u8 = 3;
+const GROUP_END: u8 = 4;
+const FIXED32: u8 = 5;
+
+// Protocol Buffers set these limits.
 const MAX_MESSAGE_BYTES: u64 = i32::MAX as u64;
+const MAX_FIELD_NUMBER: u64 = (1 << 29) - 1;
+const MAX_VARINT_BYTES: usize = 10;
+
+/// This bounds the memory for skipping nested groups.
 const MAX_GROUP_DEPTH: usize = 100;
 
-/// The fields of a message.
+/// The key of a field with a number below 16, which takes one byte.
+pub const fn short_key(field: u32, wire_type: u8) -> u8 {
+    (field as u8) << 3 | wire_type
+}
+
+#[inline]
+fn wire_type(key: u64) -> u8 {
+    (key & 7) as u8
+}
+
+/// A cursor in an encoded message.
 #[derive(Clone, Copy, Debug)]
 pub struct Wire<'b> {
     pub bytes: &'b [u8],
-    pub at: usize,
+    pub offset: usize,
 }
 
 /// A field's value, by wire type.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Value<'b> {
+pub enum WireValue<'b> {
     Varint(u64),
     Fixed64(u64),
     Fixed32(u32),
@@ -29,7 +57,7 @@ pub enum Value<'b> {
 pub enum Broken {
     /// The message needs at least this many bytes.
     Short(usize),
-    /// An invalid key.
+    /// A key, a varint or a length is invalid, whatever follows.
     Invalid,
 }
 
@@ -44,24 +72,41 @@ impl fmt::Display for Broken {
 
 impl<'b> Wire<'b> {
     pub fn new(bytes: &'b [u8]) -> Self {
-        Self { bytes, at: 0 }
+        Self { bytes, offset: 0 }
     }
 
-    /// The next field and its number; `None` at the end.
     #[inline]
-    pub fn next(&mut self) -> Result<Option<(u32, Value<'b>)>, Broken> {
-        if self.at == self.bytes.len() {
+    pub fn is_at_end(&self) -> bool {
+        self.offset == self.bytes.len()
+    }
+
+    /// The bytes that have not been read yet.
+    #[inline]
+    pub fn rest(&self) -> &'b [u8] {
+        &self.bytes[self.offset..]
+    }
+
+    /// Reads a field and returns its number and value, or `None` at the end of the message.
+    #[inline]
+    pub fn next(&mut self) -> Result<Option<(u32, WireValue<'b>)>, Broken> {
+        if self.is_at_end() {
             return Ok(None);
         }
+
         let key = self.varint()?;
-        let field = u32::try_from(key >> 3).ok().filter(|field| (1..1 << 29).contains(field));
-        let field = field.ok_or(Broken::Invalid)?;
-        let value = match key & 7 {
-            0 => Value::Varint(self.varint()?),
-            1 => Value::Fixed64(u64::from_le_bytes(self.fixed()?)),
-            2 => Value::Bytes(self.delimited()?),
-            5 => Value::Fixed32(u32::from_le_bytes(self.fixed()?)),
-            3 => self.group(field).map(|()| Value::Group)?,
+        let field = match key >> 3 {
+            field @ 1..=MAX_FIELD_NUMBER => field as u32,
+            _ => return Err(Broken::Invalid),
+        };
+        let value = match wire_type(key) {
+            VARINT => WireValue::Varint(self.varint()?),
+            FIXED64 => WireValue::Fixed64(u64::from_le_bytes(self.fixed()?)),
+            DELIMITED => WireValue::Bytes(self.delimited()?),
+            FIXED32 => WireValue::Fixed32(u32::from_le_bytes(self.fixed()?)),
+            GROUP_START => {
+                self.skip_group(field)?;
+                WireValue::Group
+            }
             _ => return Err(Broken::Invalid),
         };
         Ok(Some((field, value)))
@@ -69,9 +114,11 @@ impl<'b> Wire<'b> {
 
     #[inline]
     pub fn varint(&mut self) -> Result<u64, Broken> {
-        let Some(first) = self.bytes.get(self.at) else { return Err(Broken::Short(self.at + 1)) };
+        let Some(first) = self.bytes.get(self.offset) else {
+            return Err(Broken::Short(self.offset + 1));
+        };
         if *first < 0x80 {
-            self.at += 1;
+            self.offset += 1;
             return Ok(u64::from(*first));
         }
         self.long_varint()
@@ -79,49 +126,60 @@ impl<'b> Wire<'b> {
 
     fn long_varint(&mut self) -> Result<u64, Broken> {
         let mut number = 0;
-        for (index, byte) in self.bytes[self.at..].iter().take(10).enumerate() {
+        for (index, byte) in self.rest().iter().take(MAX_VARINT_BYTES).enumerate() {
             number |= u64::from(byte & 0x7f) << (7 * index);
             if *byte < 0x80 {
-                self.at += index + 1;
+                self.offset += index + 1;
                 return Ok(number);
             }
         }
-        let is_short = self.bytes.len() - self.at < 10;
+        let is_short = self.rest().len() < MAX_VARINT_BYTES;
         Err(if is_short { Broken::Short(self.bytes.len() + 1) } else { Broken::Invalid })
     }
 
     #[inline]
     fn fixed<const N: usize>(&mut self) -> Result<[u8; N], Broken> {
-        let bytes = self.bytes[self.at..].first_chunk().ok_or(Broken::Short(self.at + N))?;
-        self.at += N;
+        let bytes = self.rest().first_chunk().ok_or(Broken::Short(self.offset + N))?;
+        self.offset += N;
         Ok(*bytes)
     }
 
+    /// Reads a length, and returns that many bytes.
     #[inline]
     pub fn delimited(&mut self) -> Result<&'b [u8], Broken> {
         let len = self.varint()?;
         if len > MAX_MESSAGE_BYTES {
             return Err(Broken::Invalid);
         }
-        let end = self.at + len as usize;
-        let bytes = self.bytes.get(self.at..end).ok_or(Broken::Short(end))?;
-        self.at = end;
+        let end = self.offset + len as usize;
+        let bytes = self.bytes.get(self.offset..end).ok_or(Broken::Short(end))?;
+        self.offset = end;
         Ok(bytes)
     }
 
     /// Skips the fields of a group.
-    fn group(&mut self, field: u32) -> Result<(), Broken> {
-        let mut open = vec![field];
-        while let Some(last) = open.last() {
+    fn skip_group(&mut self, field: u32) -> Result<(), Broken> {
+        let mut open_groups = vec![field];
+        while let Some(innermost) = open_groups.last() {
             let key = self.varint()?;
             let field = u32::try_from(key >> 3).map_err(|_| Broken::Invalid)?;
-            match key & 7 {
-                0 => drop(self.varint()?),
-                1 => drop(self.fixed::<8>()?),
-                2 => drop(self.delimited()?),
-                5 => drop(self.fixed::<4>()?),
-                3 if open.len() < MAX_GROUP_DEPTH => open.push(field),
-                4 if field == *last => drop(open.pop()),
+            match wire_type(key) {
+                VARINT => {
+                    self.varint()?;
+                }
+                FIXED64 => {
+                    self.fixed::<8>()?;
+                }
+                DELIMITED => {
+                    self.delimited()?;
+                }
+                FIXED32 => {
+                    self.fixed::<4>()?;
+                }
+                GROUP_START if open_groups.len() < MAX_GROUP_DEPTH => open_groups.push(field),
+                GROUP_END if field == *innermost => {
+                    open_groups.pop();
+                }
                 _ => return Err(Broken::Invalid),
             }
         }
@@ -139,7 +197,7 @@ pub fn put_varint(out: &mut Vec<u8>, mut number: u64) {
 
 /// Writes a length-delimited field.
 pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
-    put_varint(out, u64::from(field << 3 | 2));
+    put_varint(out, u64::from(field << 3 | u32::from(DELIMITED)));
     put_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
@@ -148,7 +206,7 @@ pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
 mod tests {
     use super::*;
 
-    fn all(bytes: &[u8]) -> Result<Vec<(u32, Value<'_>)>, Broken> {
+    fn all(bytes: &[u8]) -> Result<Vec<(u32, WireValue<'_>)>, Broken> {
         let (mut wire, mut fields) = (Wire::new(bytes), Vec::new());
         while let Some(field) = wire.next()? {
             fields.push(field);
@@ -158,14 +216,14 @@ mod tests {
 
     #[test]
     fn fields_are_those_of_the_encoding_guide() {
-        assert_eq!(all(&[0x08, 0x96, 0x01]), Ok(vec![(1, Value::Varint(150))]));
-        assert_eq!(all(b"\x12\x07testing"), Ok(vec![(2, Value::Bytes(b"testing"))]));
+        assert_eq!(all(&[0x08, 0x96, 0x01]), Ok(vec![(1, WireValue::Varint(150))]));
+        assert_eq!(all(b"\x12\x07testing"), Ok(vec![(2, WireValue::Bytes(b"testing"))]));
         let most = [[0x08].as_slice(), &[0xff; 9], &[0x01]].concat();
-        assert_eq!(all(&most), Ok(vec![(1, Value::Varint(u64::MAX))]));
-        assert_eq!(all(&[0x0d, 1, 0, 0, 0]), Ok(vec![(1, Value::Fixed32(1))]));
+        assert_eq!(all(&most), Ok(vec![(1, WireValue::Varint(u64::MAX))]));
+        assert_eq!(all(&[0x0d, 1, 0, 0, 0]), Ok(vec![(1, WireValue::Fixed32(1))]));
         // A group that contains a group and a string.
         let group = [0x0b, 0x13, 0x08, 0x05, 0x14, 0x1a, 0x01, b'x', 0x0c, 0x10, 0x07];
-        assert_eq!(all(&group), Ok(vec![(1, Value::Group), (2, Value::Varint(7))]));
+        assert_eq!(all(&group), Ok(vec![(1, WireValue::Group), (2, WireValue::Varint(7))]));
     }
 
     #[test]
