@@ -1,57 +1,62 @@
-//! Annotated CSV, as clients of InfluxDB 2 read it.
+//! Writes results as the *annotated CSV* that clients of InfluxDB 2 read.
+//!
+//! A header names the columns. The client may ask for *annotation* rows above it, which give each
+//! column's type, whether it is in the group key, and its default. Every row begins with three
+//! cells: the annotation's name, the result's name, and the table's number. Consecutive tables with
+//! the same columns share one header.
 
 use std::io::{self, Write};
 
 use jiff::Timestamp;
 use tidewire_influxql::Value;
-use tidewire_influxql::result::number;
+use tidewire_influxql::result::number as write_float;
 
 use crate::request::{Annotation, Dialect};
-use crate::table::{Cells, Column, Kind, Table};
+use crate::table::{Cells, Column, ColumnKind, Table};
+use crate::time::SECOND;
 
+/// Rows are collected up to about this size before they are written out.
 const FLUSH_BYTES: usize = 64 << 10;
 
 /// Writes results one after the other.
-pub(crate) struct Writer<'a> {
+pub(crate) struct CsvWriter<'a> {
     out: &'a mut dyn Write,
     dialect: &'a Dialect,
     buffer: Vec<u8>,
     cells: CellWriter,
+    /// Whether output has begun, after which an error can only be reported inside the CSV.
     pub has_written: bool,
 }
 
-/// A part of a table's rows.
-enum Part<'a> {
-    /// Constant in all rows, including the delimiters around it.
-    Same(Vec<u8>),
-    Each(&'a [Value]),
+/// A piece of the template from which all rows of a table are written.
+enum RowPart<'a> {
+    /// Cells and delimiters that are the same in all rows, and so are formatted only once.
+    Constant(Vec<u8>),
+    Varying(&'a [Value]),
 }
 
-impl<'a> Writer<'a> {
+impl<'a> CsvWriter<'a> {
     pub fn new(out: &'a mut dyn Write, dialect: &'a Dialect) -> Self {
         Self { out, dialect, buffer: Vec::new(), cells: CellWriter::default(), has_written: false }
     }
 
     /// Writes the tables of a result, and the empty line after it.
-    pub fn result(&mut self, name: &str, tables: &[Table]) -> io::Result<()> {
-        let mut before: Option<&Table> = None;
-        for (number, table) in tables.iter().enumerate() {
-            let like = |before: &Table| before.rows > 0 && table.rows > 0 && alike(before, table);
-            if !before.is_some_and(like) {
-                if before.is_some() {
-                    self.buffer.extend(b"\r\n");
-                }
-                self.head(name, number, table);
+    pub fn write_result(&mut self, name: &str, tables: &[Table]) -> io::Result<()> {
+        for (table_number, table) in tables.iter().enumerate() {
+            if table_number == 0 {
+                self.write_header(name, table_number, table);
+            } else if !can_share_header(&tables[table_number - 1], table) {
+                self.buffer.extend(b"\r\n");
+                self.write_header(name, table_number, table);
             }
-            self.rows(name, number, table)?;
-            before = Some(table);
+            self.write_rows(name, table_number, table)?;
         }
         self.buffer.extend(b"\r\n");
         self.flush()
     }
 
     /// Ends the response with an error table.
-    pub fn error(&mut self, message: &str) -> io::Result<()> {
+    pub fn write_error(&mut self, message: &str) -> io::Result<()> {
         self.buffer.extend(b"\r\n");
         for annotation in &self.dialect.annotations {
             let cells = match annotation {
@@ -59,10 +64,10 @@ impl<'a> Writer<'a> {
                 Annotation::Group => ["#group", "true", "true"],
                 Annotation::Default => ["#default", "", ""],
             };
-            self.line(&cells);
+            self.write_line(&cells);
         }
-        self.line(&["", "error", "reference"]);
-        self.line(&["", message, ""]);
+        self.write_line(&["", "error", "reference"]);
+        self.write_line(&["", message, ""]);
         self.flush()
     }
 
@@ -73,78 +78,98 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn line(&mut self, cells: &[&str]) {
+    fn write_line(&mut self, cells: &[&str]) {
         for (index, cell) in cells.iter().enumerate() {
             if index > 0 {
-                push(self.dialect.delimiter, &mut self.buffer);
+                write_char(self.dialect.delimiter, &mut self.buffer);
             }
-            quoted(cell, self.dialect.delimiter, &mut self.buffer);
+            write_string(cell, self.dialect.delimiter, &mut self.buffer);
         }
         self.buffer.extend(b"\r\n");
     }
 
     /// Writes the annotations and the header row.
-    fn head(&mut self, name: &str, number: usize, table: &Table) {
-        let (is_empty, number) = (table.rows == 0, number.to_string());
-        let row = |first: [&str; 3], cell: &dyn Fn(&Column) -> String| {
-            let first = first.map(str::to_owned).into_iter();
-            first.chain(table.columns.iter().map(cell)).collect::<Vec<String>>()
+    fn write_header(&mut self, name: &str, table_number: usize, table: &Table) {
+        // A table without rows shows its number and its group key as defaults.
+        let is_empty = table.row_count == 0;
+        let default_number = if is_empty { table_number.to_string() } else { String::new() };
+        let default_value = |column: &Column| {
+            if is_empty && column.is_key { to_text(column.cells.get(0)) } else { String::new() }
         };
-        let mut rows = Vec::new();
+
         for annotation in &self.dialect.annotations {
-            rows.push(match annotation {
+            match annotation {
                 Annotation::Datatype => {
-                    let kind = |column: &Column| datatype(column.kind).to_owned();
-                    row(["#datatype", "string", "long"], &kind)
+                    let leading = ["#datatype", "string", "long"];
+                    self.write_header_row(leading, table, |column| datatype(column.kind).into());
                 }
                 Annotation::Group => {
-                    row(["#group", "false", "false"], &|column| column.key.to_string())
+                    let leading = ["#group", "false", "false"];
+                    self.write_header_row(leading, table, |column| column.is_key.to_string());
                 }
-                // A table without rows still has its group key.
                 Annotation::Default => {
-                    let value = |column: &Column| match is_empty && column.key {
-                        true => text(column.cells.get(0)),
-                        false => String::new(),
-                    };
-                    row(["#default", name, if is_empty { &number } else { "" }], &value)
-                }
-            });
-        }
-        if self.dialect.header {
-            rows.push(row(["", "result", "table"], &|column| column.name.to_string()));
-        }
-        for row in rows {
-            self.line(&row.iter().map(String::as_str).collect::<Vec<&str>>());
-        }
-    }
-
-    fn rows(&mut self, name: &str, number: usize, table: &Table) -> io::Result<()> {
-        let delimiter = self.dialect.delimiter;
-        let has_default = self.dialect.annotations.contains(&Annotation::Default);
-        let mut same = Vec::new();
-        push(delimiter, &mut same);
-        quoted(if has_default { "" } else { name }, delimiter, &mut same);
-        push(delimiter, &mut same);
-        same.extend(number.to_string().as_bytes());
-        let mut parts = Vec::new();
-        for column in &table.columns {
-            push(delimiter, &mut same);
-            match &column.cells {
-                Cells::Same(value) => self.cells.cell(value, delimiter, &mut same),
-                Cells::Each(values) => {
-                    parts.push(Part::Same(std::mem::take(&mut same)));
-                    parts.push(Part::Each(values));
+                    let leading = ["#default", name, &default_number];
+                    self.write_header_row(leading, table, default_value);
                 }
             }
         }
-        same.extend(b"\r\n");
-        parts.push(Part::Same(same));
-        for row in 0..table.rows {
+        if self.dialect.header {
+            self.write_header_row(["", "result", "table"], table, |column| column.name.to_string());
+        }
+    }
+
+    fn write_header_row(
+        &mut self,
+        leading: [&str; 3],
+        table: &Table,
+        cell_for: impl Fn(&Column) -> String,
+    ) {
+        let column_cells: Vec<String> = table.columns.iter().map(cell_for).collect();
+        let mut cells = leading.to_vec();
+        cells.extend(column_cells.iter().map(String::as_str));
+        self.write_line(&cells);
+    }
+
+    fn row_template<'t>(
+        &mut self,
+        name: &str,
+        table_number: usize,
+        table: &'t Table,
+    ) -> Vec<RowPart<'t>> {
+        let delimiter = self.dialect.delimiter;
+        // The result's name is left out if the annotation `#default` has it.
+        let has_default = self.dialect.annotations.contains(&Annotation::Default);
+        let mut constant = Vec::new();
+        write_char(delimiter, &mut constant);
+        write_string(if has_default { "" } else { name }, delimiter, &mut constant);
+        write_char(delimiter, &mut constant);
+        constant.extend(table_number.to_string().as_bytes());
+
+        let mut parts = Vec::new();
+        for column in &table.columns {
+            write_char(delimiter, &mut constant);
+            match &column.cells {
+                Cells::Constant(value) => self.cells.write_cell(value, delimiter, &mut constant),
+                Cells::Varying(values) => {
+                    parts.push(RowPart::Constant(std::mem::take(&mut constant)));
+                    parts.push(RowPart::Varying(values));
+                }
+            }
+        }
+        constant.extend(b"\r\n");
+        parts.push(RowPart::Constant(constant));
+        parts
+    }
+
+    fn write_rows(&mut self, name: &str, table_number: usize, table: &Table) -> io::Result<()> {
+        let delimiter = self.dialect.delimiter;
+        let parts = self.row_template(name, table_number, table);
+        for row in 0..table.row_count {
             for part in &parts {
                 match part {
-                    Part::Same(bytes) => self.buffer.extend_from_slice(bytes),
-                    Part::Each(values) => {
-                        self.cells.cell(&values[row], delimiter, &mut self.buffer);
+                    RowPart::Constant(bytes) => self.buffer.extend_from_slice(bytes),
+                    RowPart::Varying(values) => {
+                        self.cells.write_cell(&values[row], delimiter, &mut self.buffer);
                     }
                 }
             }
@@ -156,44 +181,54 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Whether two tables can share a header.
-fn alike(a: &Table, b: &Table) -> bool {
-    let like = |a: &Column, b: &Column| a.name == b.name && a.kind == b.kind && a.key == b.key;
-    a.columns.len() == b.columns.len() && a.columns.iter().zip(&b.columns).all(|(a, b)| like(a, b))
+/// A table without rows shares no header, since only its header shows it.
+fn can_share_header(a: &Table, b: &Table) -> bool {
+    let is_same_column =
+        |(a, b): (&Column, &Column)| a.name == b.name && a.kind == b.kind && a.is_key == b.is_key;
+    a.row_count > 0
+        && b.row_count > 0
+        && a.columns.len() == b.columns.len()
+        && a.columns.iter().zip(&b.columns).all(is_same_column)
 }
 
-fn datatype(kind: Kind) -> &'static str {
+fn datatype(kind: ColumnKind) -> &'static str {
     match kind {
-        Kind::Boolean => "boolean",
-        Kind::Long => "long",
-        Kind::UnsignedLong => "unsignedLong",
-        Kind::Double => "double",
-        Kind::Text => "string",
-        Kind::Time => "dateTime:RFC3339",
+        ColumnKind::Boolean => "boolean",
+        ColumnKind::Long => "long",
+        ColumnKind::UnsignedLong => "unsignedLong",
+        ColumnKind::Double => "double",
+        ColumnKind::Text => "string",
+        ColumnKind::Time => "dateTime:RFC3339",
     }
 }
 
 /// A value as an unquoted cell.
-pub(crate) fn text(value: &Value) -> String {
+pub(crate) fn to_text(value: &Value) -> String {
     match value {
         Value::Text(text) => text.to_string(),
         value => {
             let mut out = Vec::new();
-            CellWriter::default().cell(value, ',', &mut out);
+            CellWriter::default().write_cell(value, ',', &mut out);
             String::from_utf8_lossy(&out).into_owned()
         }
     }
 }
 
-fn push(c: char, out: &mut Vec<u8>) {
+fn write_display(value: impl std::fmt::Display, out: &mut Vec<u8>) {
+    // Writing to memory does not fail.
+    let _ = write!(out, "{value}");
+}
+
+fn write_char(c: char, out: &mut Vec<u8>) {
     out.extend(c.encode_utf8(&mut [0; 4]).as_bytes());
 }
 
 /// Quotes a string if it needs it.
-fn quoted(text: &str, delimiter: char, out: &mut Vec<u8>) {
+fn write_string(text: &str, delimiter: char, out: &mut Vec<u8>) {
     let special = |c: char| matches!(c, '"' | '\r' | '\n') || c == delimiter;
     if !text.contains(special) && !text.starts_with(char::is_whitespace) {
-        return out.extend(text.as_bytes());
+        out.extend(text.as_bytes());
+        return;
     }
     out.push(b'"');
     for (index, part) in text.split('"').enumerate() {
@@ -208,56 +243,53 @@ fn quoted(text: &str, delimiter: char, out: &mut Vec<u8>) {
 /// Writes cells, and caches the prefix that timestamps of one minute share.
 #[derive(Default)]
 struct CellWriter {
+    /// The minute since the Unix epoch that `minute_prefix` is for.
     minute: Option<i64>,
-    /// `2026-05-01T12:00:`
-    text: String,
+    /// A timestamp up to its seconds, such as `2026-05-01T12:00:`.
+    minute_prefix: String,
 }
 
 impl CellWriter {
-    fn cell(&mut self, value: &Value, delimiter: char, out: &mut Vec<u8>) {
-        // Writing to memory does not fail.
-        let _ = match value {
-            Value::Null => Ok(()),
-            Value::Float(value) if value.is_nan() => write!(out, "NaN"),
-            Value::Float(value) if value.is_infinite() => {
-                write!(out, "{}Inf", if *value > 0.0 { '+' } else { '-' })
-            }
-            Value::Float(value) => {
-                number(*value, out);
-                Ok(())
-            }
-            Value::Integer(value) => write!(out, "{value}"),
-            Value::Unsigned(value) => write!(out, "{value}"),
-            Value::Boolean(value) => write!(out, "{value}"),
-            Value::Text(text) => {
-                quoted(text, delimiter, out);
-                Ok(())
-            }
-            Value::Time(time) => {
-                self.time(*time, out);
-                Ok(())
-            }
-        };
+    fn write_cell(&mut self, value: &Value, delimiter: char, out: &mut Vec<u8>) {
+        match value {
+            Value::Null => {}
+            Value::Float(value) if value.is_nan() => out.extend(b"NaN"),
+            Value::Float(f64::INFINITY) => out.extend(b"+Inf"),
+            Value::Float(f64::NEG_INFINITY) => out.extend(b"-Inf"),
+            Value::Float(value) => write_float(*value, out),
+            Value::Integer(value) => write_display(value, out),
+            Value::Unsigned(value) => write_display(value, out),
+            Value::Boolean(value) => write_display(value, out),
+            Value::Text(text) => write_string(text, delimiter, out),
+            Value::Time(time) => self.write_time(*time, out),
+        }
     }
 
-    /// RFC 3339, with as many digits as are needed.
-    fn time(&mut self, ns: i64, out: &mut Vec<u8>) {
-        const MINUTE: i64 = 60_000_000_000;
-        let (minute, rest) = (ns.div_euclid(MINUTE), ns.rem_euclid(MINUTE));
+    /// Writes a time in RFC 3339, with as many decimals as are needed.
+    fn write_time(&mut self, ns: i64, out: &mut Vec<u8>) {
+        const MINUTE: i64 = 60 * SECOND;
+        const TENTH: i64 = SECOND / 10;
+
+        let minute = ns.div_euclid(MINUTE);
         if self.minute != Some(minute) {
             let start = Timestamp::from_nanosecond(i128::from(minute) * i128::from(MINUTE));
             let start = start.unwrap_or_default().to_string();
-            self.text = start[..start.len().saturating_sub(3)].to_owned();
+            self.minute_prefix = start[..start.len().saturating_sub("00Z".len())].to_owned();
             self.minute = Some(minute);
         }
-        out.extend(self.text.as_bytes());
-        let (second, mut fraction) = (rest / 1_000_000_000, rest % 1_000_000_000);
+        out.extend(self.minute_prefix.as_bytes());
+
+        let ns_in_minute = ns.rem_euclid(MINUTE);
+        let second = ns_in_minute / SECOND;
         out.extend([b'0' + (second / 10) as u8, b'0' + (second % 10) as u8]);
+
+        let mut fraction = ns_in_minute % SECOND;
         if fraction > 0 {
             out.push(b'.');
+            // Each round writes the first decimal and shifts it out, until only zeros remain.
             while fraction > 0 {
-                out.push(b'0' + (fraction / 100_000_000) as u8);
-                fraction = fraction % 100_000_000 * 10;
+                out.push(b'0' + (fraction / TENTH) as u8);
+                fraction = fraction % TENTH * 10;
             }
         }
         out.push(b'Z');
@@ -280,7 +312,7 @@ mod tests {
         ] {
             let mut out = Vec::new();
             let ns = time.parse::<Timestamp>().unwrap().as_nanosecond();
-            cells.time(i64::try_from(ns).unwrap(), &mut out);
+            cells.write_time(i64::try_from(ns).unwrap(), &mut out);
             assert_eq!(String::from_utf8(out).unwrap(), time);
         }
     }
@@ -296,7 +328,7 @@ mod tests {
             ("", ""),
         ] {
             let mut out = Vec::new();
-            quoted(text, ',', &mut out);
+            write_string(text, ',', &mut out);
             assert_eq!(String::from_utf8(out).unwrap(), written);
         }
     }

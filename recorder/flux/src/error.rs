@@ -1,4 +1,7 @@
-//! Errors of a Flux query.
+//! The errors of a Flux query.
+//!
+//! Inside the crate, a [`Failure`] refers to a byte offset in the query. It becomes the public
+//! [`FluxError`], with line and column, on its way out.
 
 use std::io;
 
@@ -21,11 +24,11 @@ use tidewire_influxql::QueryError;
 #[non_exhaustive]
 pub enum FluxError {
     /// The query is not valid Flux, or uses something that is not supported.
-    #[error("{}{message}{}", position(*line, *column), remedy(help))]
+    #[error("{}{message}{}", position_prefix(*line, *column), help_suffix(help))]
     Invalid {
-        /// From 1; 0 for the request's `extern`.
+        /// The line in the query, from 1. It is 0 for an error in the request's `extern`.
         line: usize,
-        /// From 1, in characters.
+        /// The character in the line, from 1.
         column: usize,
         message: String,
         help: Option<String>,
@@ -46,23 +49,23 @@ pub enum FluxError {
     Write(#[from] io::Error),
 }
 
-fn position(line: usize, column: usize) -> String {
+fn position_prefix(line: usize, column: usize) -> String {
     match line {
         0 => "in `extern`: ".to_owned(),
         line => format!("line {line}, column {column}: "),
     }
 }
 
-fn remedy(help: &Option<String>) -> String {
+fn help_suffix(help: &Option<String>) -> String {
     help.as_ref().map_or(String::new(), |help| format!("; {help}"))
 }
 
 /// A byte offset in the query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Offset(u32);
+pub(crate) struct QueryOffset(u32);
 
-impl Offset {
-    /// Not in the text but in the request's `extern`.
+impl QueryOffset {
+    /// Stands for any place in the request's `extern`, which is not part of the query's text.
     pub const EXTERN: Self = Self(u32::MAX);
 
     /// Queries are much shorter than 4 GiB.
@@ -74,17 +77,18 @@ impl Offset {
 /// An error before its offset is converted to a line and column.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    Invalid { at: Offset, message: String, help: Option<String> },
+    Invalid { position: QueryOffset, message: String, help: Option<String> },
     Query(QueryError),
 }
 
 pub(crate) type Result<T> = std::result::Result<T, Failure>;
 
 impl Failure {
-    pub fn new(at: Offset, message: impl Into<String>) -> Self {
-        Self::Invalid { at, message: message.into(), help: None }
+    pub fn new(position: QueryOffset, message: impl Into<String>) -> Self {
+        Self::Invalid { position, message: message.into(), help: None }
     }
 
+    /// Adds a remedy, which is shown after the message.
     pub fn help(mut self, text: impl Into<String>) -> Self {
         if let Self::Invalid { help, .. } = &mut self {
             *help = Some(text.into());
@@ -94,17 +98,18 @@ impl Failure {
 
     /// Converts the offset to a line and column.
     pub fn locate(self, text: &str) -> FluxError {
-        let (at, message, help) = match self {
-            Self::Invalid { at, message, help } => (at, message, help),
+        let (position, message, help) = match self {
+            Self::Invalid { position, message, help } => (position, message, help),
             Self::Query(QueryError::NoDatabase(name)) => return FluxError::NoBucket(name),
             Self::Query(error) => return FluxError::Query(error),
         };
-        if at == Offset::EXTERN {
+        if position == QueryOffset::EXTERN {
             return FluxError::Invalid { line: 0, column: 0, message, help };
         }
-        let end = text.floor_char_boundary(at.0 as usize);
+
+        let end = text.floor_char_boundary(position.0 as usize);
         let before = &text[..end];
-        let line_start = before.rfind('\n').map_or(0, |at| at + 1);
+        let line_start = before.rfind('\n').map_or(0, |line_feed| line_feed + 1);
         FluxError::Invalid {
             line: before.matches('\n').count() + 1,
             column: before[line_start..].chars().count() + 1,

@@ -1,354 +1,263 @@
-//! Row expressions, such as `(r) => r._value > 5.0`, once everything but the row is evaluated.
+//! A *formula* is what remains of a row function such as `(r) => r._value > limit` once everything
+//! but the row is evaluated.
+//!
+//! It is simplified in stages. [`Formula::specialize`] substitutes the columns that are known so
+//! far, such as `_measurement` before any row is read. [`Formula::bind`] does so for one table,
+//! after which [`Formula::evaluate`] computes it for each row.
 
-use std::cmp::Ordering;
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::{Op, Pattern};
 
-use crate::error::{Failure, Offset};
-use crate::table::{Kind, Table};
-
-/// For strings that an expression computes.
-const MAX_STRING_BYTES: usize = 1 << 20;
+use crate::table::{ColumnKind, Table};
+use crate::value::{EvalError, apply_operator, convert, describe, is_true};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Formula {
     Value(Value),
     /// A column by its name.
     Column(Arc<str>),
-    /// A column by its index in a table.
-    Index(usize, Kind),
+    /// A column by its index in the table that the formula is bound to.
+    BoundColumn(usize, ColumnKind),
     Not(Box<Formula>),
     Negate(Box<Formula>),
     Exists(Box<Formula>),
-    All(Vec<Formula>),
-    Any(Vec<Formula>),
+    And(Vec<Formula>),
+    Or(Vec<Formula>),
     Binary(Op, Box<Formula>, Box<Formula>),
-    /// `=~` or `!~`.
-    Matches(Box<Formula>, Pattern, bool),
+    /// `text =~ pattern`, or `!~` if it is negated.
+    Matches {
+        text: Box<Formula>,
+        pattern: Pattern,
+        is_negated: bool,
+    },
     /// Whether a value is one of these.
     In(Box<Formula>, Arc<[Value]>),
+    /// The condition, the `then` branch and the `else` branch.
     If(Box<[Formula; 3]>),
-    Convert(Kind, Box<Formula>),
+    Convert(ColumnKind, Box<Formula>),
 }
 
-/// An error message and its remedy.
-pub(crate) type EvalError = (String, Option<&'static str>);
+/// What a formula's result is used for.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum UsedAs {
+    Value,
+    /// False and null both drop a row, so `and` and `or` can be simplified further.
+    Filter,
+}
 
-/// Places an [`EvalError`] in the query.
-pub(crate) fn invalid(at: Offset) -> impl Fn(EvalError) -> Failure {
-    move |(message, help)| {
-        let failure = Failure::new(at, message);
-        if let Some(help) = help { failure.help(help) } else { failure }
-    }
+pub(crate) struct FormulaSize {
+    pub nodes: usize,
+    pub depth: usize,
 }
 
 impl Formula {
-    pub fn boolean(value: bool) -> Self {
+    fn boolean(value: bool) -> Self {
         Self::Value(Value::Boolean(value))
     }
 
-    fn parts(&self) -> Vec<&Self> {
+    fn is_constant(&self) -> bool {
+        matches!(self, Self::Value(_))
+    }
+
+    fn operands(&self) -> Vec<&Self> {
         match self {
-            Self::Value(_) | Self::Column(_) | Self::Index(..) => Vec::new(),
-            Self::Not(of)
-            | Self::Negate(of)
-            | Self::Exists(of)
-            | Self::Matches(of, ..)
-            | Self::In(of, _)
-            | Self::Convert(_, of) => vec![of],
-            Self::All(parts) | Self::Any(parts) => parts.iter().collect(),
+            Self::Value(_) | Self::Column(_) | Self::BoundColumn(..) => Vec::new(),
+            Self::Not(operand)
+            | Self::Negate(operand)
+            | Self::Exists(operand)
+            | Self::Matches { text: operand, .. }
+            | Self::In(operand, _)
+            | Self::Convert(_, operand) => vec![operand],
+            Self::And(operands) | Self::Or(operands) => operands.iter().collect(),
             Self::Binary(_, left, right) => vec![left, right],
-            Self::If(parts) => parts.iter().collect(),
+            Self::If(operands) => operands.iter().collect(),
         }
     }
 
-    /// Its number of nodes, and its depth.
-    pub fn size(&self) -> (usize, usize) {
-        let parts = self.parts();
-        let join = |(size, height): (usize, usize), part: &Self| {
-            let (more, inner) = part.size();
-            (size + more, height.max(inner + 1))
-        };
-        parts.into_iter().fold((1, 1), join)
+    pub fn size(&self) -> FormulaSize {
+        let mut size = FormulaSize { nodes: 1, depth: 1 };
+        for operand in self.operands() {
+            let inner = operand.size();
+            size.nodes += inner.nodes;
+            size.depth = size.depth.max(inner.depth + 1);
+        }
+        size
     }
 
+    /// Whether it refers to a column by this name.
     pub fn reads(&self, name: &str) -> bool {
         matches!(self, Self::Column(column) if **column == *name)
-            || self.parts().into_iter().any(|part| part.reads(name))
+            || self.operands().into_iter().any(|operand| operand.reads(name))
     }
 
-    /// Partial evaluation: substitutes the known columns, and folds constants.
-    ///
-    /// `loose`: false and null are equivalent, as in a filter.
+    /// Replaces each column for which `known` has a formula, and folds constants.
     pub fn specialize(
         &self,
         known: &dyn Fn(&str) -> Option<Self>,
-        loose: bool,
+        used_as: UsedAs,
     ) -> Result<Self, EvalError> {
-        let each = |parts: &[Self], loose| -> Result<Vec<Self>, EvalError> {
-            parts.iter().map(|part| part.specialize(known, loose)).collect()
+        let specialize = |operand: &Self| operand.specialize(known, UsedAs::Value).map(Box::new);
+        // Only `and` and `or` pass on that they are used as a filter.
+        let specialize_all = |operands: &[Self]| -> Result<Vec<Self>, EvalError> {
+            operands.iter().map(|operand| operand.specialize(known, used_as)).collect()
         };
-        let inner = |part: &Self| Ok::<_, EvalError>(Box::new(part.specialize(known, false)?));
+
         let formula = match self {
-            Self::Value(_) | Self::Index(..) => return Ok(self.clone()),
+            Self::Value(_) | Self::BoundColumn(..) => return Ok(self.clone()),
             Self::Column(name) => return Ok(known(name).unwrap_or_else(|| self.clone())),
-            Self::All(parts) if loose => {
-                let mut parts = each(parts, true)?;
-                let is_false = |part: &Self| matches!(part, Self::Value(value) if !is_true(value));
-                if parts.iter().any(is_false) {
-                    return Ok(Self::boolean(false));
-                }
-                parts.retain(|part| !matches!(part, Self::Value(_)));
-                return Ok(alone(parts, true, Self::All));
+            Self::And(operands) | Self::Or(operands) if used_as == UsedAs::Filter => {
+                let is_or = matches!(self, Self::Or(_));
+                return Ok(simplify_filter(specialize_all(operands)?, is_or));
             }
-            Self::Any(parts) if loose => {
-                let mut parts = each(parts, true)?;
-                if parts.iter().any(|part| matches!(part, Self::Value(value) if is_true(value))) {
-                    return Ok(Self::boolean(true));
-                }
-                parts.retain(|part| !matches!(part, Self::Value(_)));
-                return Ok(alone(parts, false, Self::Any));
+            Self::And(operands) => Self::And(specialize_all(operands)?),
+            Self::Or(operands) => Self::Or(specialize_all(operands)?),
+            Self::Not(operand) => Self::Not(specialize(operand)?),
+            Self::Negate(operand) => Self::Negate(specialize(operand)?),
+            Self::Exists(operand) => Self::Exists(specialize(operand)?),
+            Self::Matches { text, pattern, is_negated } => Self::Matches {
+                text: specialize(text)?,
+                pattern: pattern.clone(),
+                is_negated: *is_negated,
+            },
+            Self::In(operand, set) => Self::In(specialize(operand)?, set.clone()),
+            Self::Convert(kind, operand) => Self::Convert(*kind, specialize(operand)?),
+            Self::Binary(op, left, right) => {
+                Self::Binary(*op, specialize(left)?, specialize(right)?)
             }
-            Self::All(parts) => Self::All(each(parts, false)?),
-            Self::Any(parts) => Self::Any(each(parts, false)?),
-            Self::Not(of) => Self::Not(inner(of)?),
-            Self::Negate(of) => Self::Negate(inner(of)?),
-            Self::Exists(of) => Self::Exists(inner(of)?),
-            Self::Matches(of, pattern, wanted) => {
-                Self::Matches(inner(of)?, pattern.clone(), *wanted)
-            }
-            Self::In(of, set) => Self::In(inner(of)?, set.clone()),
-            Self::Convert(kind, of) => Self::Convert(*kind, inner(of)?),
-            Self::Binary(op, left, right) => Self::Binary(*op, inner(left)?, inner(right)?),
-            Self::If(parts) => {
-                let [test, then, other] = &**parts;
-                Self::If(Box::new([*inner(test)?, *inner(then)?, *inner(other)?]))
+            Self::If(operands) => {
+                let [test, then, otherwise] = &**operands;
+                Self::If(Box::new([
+                    *specialize(test)?,
+                    *specialize(then)?,
+                    *specialize(otherwise)?,
+                ]))
             }
         };
-        match formula.parts().into_iter().all(|part| matches!(part, Self::Value(_))) {
-            true => formula.value(&Table::default(), 0).map(Self::Value),
-            false => Ok(formula),
+
+        if formula.operands().into_iter().all(Self::is_constant) {
+            // No column is read, so any table will do.
+            return formula.evaluate(&Table::default(), 0).map(Self::Value);
         }
+        Ok(formula)
     }
 
-    /// Binds the formula to the columns of a table.
-    pub fn of(&self, table: &Table, loose: bool) -> Result<Self, EvalError> {
+    /// Binds the formula to the columns of a table. A missing column is null.
+    pub fn bind(&self, table: &Table, used_as: UsedAs) -> Result<Self, EvalError> {
         let known = |name: &str| {
-            let Some(index) = table.place(name) else { return Some(Self::Value(Value::Null)) };
+            let Some(index) = table.index_of(name) else { return Some(Self::Value(Value::Null)) };
             let column = &table.columns[index];
-            Some(match column.cells.same() {
+            Some(match column.cells.as_constant() {
                 Some(value) => Self::Value(value.clone()),
-                None => Self::Index(index, column.kind),
+                None => Self::BoundColumn(index, column.kind),
             })
         };
-        self.specialize(&known, loose)
+        self.specialize(&known, used_as)
     }
 
-    /// Its type; `None` if it is null in every row.
-    pub fn kind(&self) -> Option<Kind> {
+    /// Returns the type of a bound formula, or `None` if it is null in every row.
+    pub fn kind(&self) -> Option<ColumnKind> {
         match self {
-            Self::Value(value) => Kind::of(value),
+            Self::Value(value) => ColumnKind::of(value),
             Self::Column(_) => None,
-            Self::Index(_, kind) | Self::Convert(kind, _) => Some(*kind),
-            Self::Binary(op, ..) if op.is_condition() => Some(Kind::Boolean),
-            Self::Negate(of) => of.kind(),
+            Self::BoundColumn(_, kind) | Self::Convert(kind, _) => Some(*kind),
+            Self::Negate(operand) => operand.kind(),
+            Self::Binary(op, ..) if op.is_condition() => Some(ColumnKind::Boolean),
             Self::Binary(_, left, right) => left.kind().or_else(|| right.kind()),
-            Self::If(parts) => parts[1].kind().or_else(|| parts[2].kind()),
-            _ => Some(Kind::Boolean),
+            Self::If(operands) => {
+                let [_, then, otherwise] = &**operands;
+                then.kind().or_else(|| otherwise.kind())
+            }
+            Self::Not(_)
+            | Self::Exists(_)
+            | Self::And(_)
+            | Self::Or(_)
+            | Self::Matches { .. }
+            | Self::In(..) => Some(ColumnKind::Boolean),
         }
     }
 
-    /// Evaluates a row of the table that it was bound to by [`Formula::of`].
-    pub fn value(&self, table: &Table, row: usize) -> Result<Value, EvalError> {
-        let boolean = |part: &Self| match part.value(table, row)? {
-            Value::Null => Ok(None),
-            Value::Boolean(value) => Ok(Some(value)),
-            other => Err((format!("{} is not a boolean", describe(&other)), None)),
-        };
+    /// Computes the formula for a row of the table that it is bound to.
+    pub fn evaluate(&self, table: &Table, row: usize) -> Result<Value, EvalError> {
         Ok(match self {
             Self::Value(value) => value.clone(),
             Self::Column(_) => Value::Null,
-            Self::Index(index, _) => table.columns[*index].cells.get(row).clone(),
-            Self::Not(of) => boolean(of)?.map_or(Value::Null, |value| Value::Boolean(!value)),
-            Self::Negate(of) => match of.value(table, row)? {
+            Self::BoundColumn(index, _) => table.columns[*index].cells.get(row).clone(),
+            Self::Not(operand) => match operand.evaluate_boolean(table, row)? {
+                Some(value) => Value::Boolean(!value),
+                None => Value::Null,
+            },
+            Self::Negate(operand) => match operand.evaluate(table, row)? {
                 Value::Null => Value::Null,
                 Value::Float(value) => Value::Float(-value),
                 Value::Integer(value) => Value::Integer(value.wrapping_neg()),
-                other => return Err((format!("{} cannot be negative", describe(&other)), None)),
+                other => return Err(wrong_type(&other, "cannot be negative")),
             },
-            Self::Exists(of) => Value::Boolean(!of.value(table, row)?.is_null()),
-            Self::All(parts) | Self::Any(parts) => {
-                // The last operand is returned as it is, even if it is null.
-                let Some((last, others)) = parts.split_last() else { return Ok(Value::Null) };
-                let enough = matches!(self, Self::Any(_));
-                for part in others {
-                    if boolean(part)?.unwrap_or(false) == enough {
-                        return Ok(Value::Boolean(enough));
+            Self::Exists(operand) => Value::Boolean(!operand.evaluate(table, row)?.is_null()),
+            Self::And(operands) | Self::Or(operands) => {
+                let Some((last, others)) = operands.split_last() else { return Ok(Value::Null) };
+                // A true operand decides an `or`; a false or null one decides an `and`.
+                let decisive = matches!(self, Self::Or(_));
+                for operand in others {
+                    if operand.evaluate_boolean(table, row)?.unwrap_or(false) == decisive {
+                        return Ok(Value::Boolean(decisive));
                     }
                 }
-                boolean(last)?.map_or(Value::Null, Value::Boolean)
+                // The last operand is returned as it is, even if it is null.
+                last.evaluate_boolean(table, row)?.map_or(Value::Null, Value::Boolean)
             }
             Self::Binary(op, left, right) => {
-                binary(*op, &left.value(table, row)?, &right.value(table, row)?)?
+                apply_operator(*op, &left.evaluate(table, row)?, &right.evaluate(table, row)?)?
             }
-            Self::Matches(of, pattern, wanted) => match of.value(table, row)? {
-                Value::Text(text) => Value::Boolean(pattern.is_match(&text) == *wanted),
+            Self::Matches { text, pattern, is_negated } => match text.evaluate(table, row)? {
+                Value::Text(text) => Value::Boolean(pattern.is_match(&text) != *is_negated),
                 Value::Null => Value::Null,
-                other => return Err((format!("{} matches nothing", describe(&other)), None)),
+                other => return Err(wrong_type(&other, "matches nothing")),
             },
-            Self::In(of, set) => {
-                let value = of.value(table, row)?;
+            Self::In(operand, set) => {
+                let value = operand.evaluate(table, row)?;
                 Value::Boolean(!value.is_null() && set.contains(&value))
             }
-            Self::If(parts) => {
-                let part = if boolean(&parts[0])? == Some(true) { &parts[1] } else { &parts[2] };
-                part.value(table, row)?
+            Self::If(operands) => {
+                let [test, then, otherwise] = &**operands;
+                let holds = test.evaluate_boolean(table, row)? == Some(true);
+                let branch = if holds { then } else { otherwise };
+                branch.evaluate(table, row)?
             }
-            Self::Convert(kind, of) => convert(of.value(table, row)?, *kind)?,
+            Self::Convert(kind, operand) => convert(operand.evaluate(table, row)?, *kind)?,
         })
     }
-}
 
-/// Combines operands; without any, returns a constant.
-fn alone(mut parts: Vec<Formula>, none: bool, join: fn(Vec<Formula>) -> Formula) -> Formula {
-    match (parts.pop(), parts.is_empty()) {
-        (None, _) => Formula::boolean(none),
-        (Some(one), true) => one,
-        (Some(last), false) => {
-            parts.push(last);
-            join(parts)
+    /// Computes a formula that must be a boolean, or null, which gives `None`.
+    #[inline]
+    pub fn evaluate_boolean(&self, table: &Table, row: usize) -> Result<Option<bool>, EvalError> {
+        match self.evaluate(table, row)? {
+            Value::Null => Ok(None),
+            Value::Boolean(value) => Ok(Some(value)),
+            other => Err(wrong_type(&other, "is not a boolean")),
         }
     }
 }
 
-pub(crate) fn is_true(value: &Value) -> bool {
-    *value == Value::Boolean(true)
-}
-
-pub(crate) fn describe(value: &Value) -> String {
-    match Kind::of(value) {
-        Some(kind) => format!("a value of type {}", kind.name()),
-        None => "no value".to_owned(),
+/// Joins the operands of a filter with `and` or `or`, leaving out the constant ones.
+fn simplify_filter(mut operands: Vec<Formula>, is_or: bool) -> Formula {
+    // A true constant decides an `or`, and any other constant decides an `and`.
+    let is_decisive =
+        |operand: &Formula| matches!(operand, Formula::Value(value) if is_true(value) == is_or);
+    if operands.iter().any(is_decisive) {
+        return Formula::boolean(is_or);
     }
-}
 
-/// Compares two values; null sorts first. `None` if they cannot be compared.
-pub(crate) fn order(a: &Value, b: &Value) -> Option<Ordering> {
-    match (a, b) {
-        (Value::Null, b) => Some(if b.is_null() { Ordering::Equal } else { Ordering::Less }),
-        (_, Value::Null) => Some(Ordering::Greater),
-        (Value::Integer(a), Value::Integer(b)) | (Value::Time(a), Value::Time(b)) => Some(a.cmp(b)),
-        (Value::Unsigned(a), Value::Unsigned(b)) => Some(a.cmp(b)),
-        (Value::Text(a), Value::Text(b)) => Some(a.cmp(b)),
-        (Value::Boolean(a), Value::Boolean(b)) => Some(a.cmp(b)),
-        (Value::Integer(a), Value::Unsigned(b)) => Some(i128::from(*a).cmp(&i128::from(*b))),
-        (Value::Unsigned(a), Value::Integer(b)) => Some(i128::from(*a).cmp(&i128::from(*b))),
-        (a, b) => a.as_f64()?.partial_cmp(&b.as_f64()?),
+    operands.retain(|operand| !operand.is_constant());
+    match operands.len() {
+        0 => Formula::boolean(!is_or),
+        1 => operands.remove(0),
+        _ if is_or => Formula::Or(operands),
+        _ => Formula::And(operands),
     }
 }
 
-/// Applies an operator. Null propagates.
-fn binary(op: Op, a: &Value, b: &Value) -> Result<Value, EvalError> {
-    if a.is_null() || b.is_null() {
-        return Ok(Value::Null);
-    }
-    let unlike = |help| {
-        let message = format!(
-            "`{}` cannot be applied to {} and {}",
-            if op == Op::Equal { "==" } else { op.symbol() },
-            describe(a),
-            describe(b)
-        );
-        (message, help)
-    };
-    if op.is_condition() {
-        let both = a.as_f64().is_some() && b.as_f64().is_some();
-        if !both && Kind::of(a) != Kind::of(b) {
-            return Err(unlike(None));
-        }
-        return Ok(Value::Boolean(op.holds(order(a, b))));
-    }
-    let by_zero = || ("an integer is divided by 0".to_owned(), Some("write float(v: …)"));
-    Ok(match (a, b) {
-        (Value::Float(a), Value::Float(b)) => Value::Float(match op {
-            Op::Add => a + b,
-            Op::Subtract => a - b,
-            Op::Multiply => a * b,
-            Op::Divide => a / b,
-            _ => a % b,
-        }),
-        (Value::Integer(a), Value::Integer(b)) => Value::Integer(match op {
-            Op::Add => a.wrapping_add(*b),
-            Op::Subtract => a.wrapping_sub(*b),
-            Op::Multiply => a.wrapping_mul(*b),
-            _ if *b == 0 => return Err(by_zero()),
-            Op::Divide => a.wrapping_div(*b),
-            _ => a.wrapping_rem(*b),
-        }),
-        (Value::Unsigned(a), Value::Unsigned(b)) => Value::Unsigned(match op {
-            Op::Add => a.wrapping_add(*b),
-            Op::Subtract => a.wrapping_sub(*b),
-            Op::Multiply => a.wrapping_mul(*b),
-            _ if *b == 0 => return Err(by_zero()),
-            Op::Divide => a / b,
-            _ => a % b,
-        }),
-        (Value::Text(a), Value::Text(b)) if op == Op::Add => {
-            if a.len() + b.len() > MAX_STRING_BYTES {
-                return Err((format!("a string gets longer than {MAX_STRING_BYTES} bytes"), None));
-            }
-            Value::Text([&**a, &**b].concat().into())
-        }
-        (a, b) if a.as_f64().is_some() && b.as_f64().is_some() => {
-            return Err(unlike(Some("write 2.0 for 2, or float(v: …)")));
-        }
-        _ => return Err(unlike(None)),
-    })
-}
-
-/// The conversion of `float(v: …)` and similar functions.
-pub(crate) fn convert(value: Value, to: Kind) -> Result<Value, EvalError> {
-    let from = Kind::of(&value);
-    if from.is_none() || from == Some(to) {
-        return Ok(value);
-    }
-    let whole = |value: f64| value as i64;
-    let converted = match (&value, to) {
-        (value, Kind::Text) => Some(Value::Text(crate::csv::text(value).into())),
-        (Value::Text(text), Kind::Double) => text.parse().ok().map(Value::Float),
-        (Value::Text(text), Kind::Long) => text.parse().ok().map(Value::Integer),
-        (Value::Text(text), Kind::UnsignedLong) => text.parse().ok().map(Value::Unsigned),
-        (Value::Text(text), Kind::Boolean) => text.parse().ok().map(Value::Boolean),
-        (Value::Text(text), Kind::Time) => {
-            let time = text.parse::<jiff::Timestamp>().ok();
-            time.and_then(|time| i64::try_from(time.as_nanosecond()).ok()).map(Value::Time)
-        }
-        (Value::Boolean(value), Kind::Double) => Some(Value::Float(f64::from(u8::from(*value)))),
-        (Value::Boolean(value), Kind::Long) => Some(Value::Integer(i64::from(*value))),
-        (Value::Boolean(value), Kind::UnsignedLong) => Some(Value::Unsigned(u64::from(*value))),
-        (Value::Time(ns), Kind::Long) => Some(Value::Integer(*ns)),
-        (Value::Time(ns), Kind::UnsignedLong) => Some(Value::Unsigned(*ns as u64)),
-        (Value::Integer(ns), Kind::Time) => Some(Value::Time(*ns)),
-        (Value::Unsigned(ns), Kind::Time) => Some(Value::Time(*ns as i64)),
-        (Value::Float(value), Kind::Long) => Some(Value::Integer(whole(*value))),
-        (Value::Float(value), Kind::UnsignedLong) => Some(Value::Unsigned(*value as u64)),
-        (Value::Integer(value), Kind::UnsignedLong) => Some(Value::Unsigned(*value as u64)),
-        (Value::Unsigned(value), Kind::Long) => Some(Value::Integer(*value as i64)),
-        (value, Kind::Double) => value.as_f64().map(Value::Float),
-        (value, Kind::Boolean) => match value.as_f64() {
-            Some(0.0) => Some(Value::Boolean(false)),
-            Some(1.0) => Some(Value::Boolean(true)),
-            _ => None,
-        },
-        _ => None,
-    };
-    converted.ok_or_else(|| {
-        let shown = match &value {
-            Value::Text(text) => format!("{:?}", text.chars().take(40).collect::<String>()),
-            other => describe(other),
-        };
-        (format!("{shown} cannot be converted to a {}", to.name()), None)
-    })
+fn wrong_type(value: &Value, complaint: &str) -> EvalError {
+    EvalError::new(format!("{} {complaint}", describe(value)))
 }

@@ -2,9 +2,10 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! [`execute`] parses and evaluates a query, reads the data through InfluxQL statements that the caller runs, and
-//! writes the annotated CSV that InfluxDB 2 clients read. `syntax` has the lexer, parser and AST. `evaluate` turns the
-//! AST into streams, `source` pushes down what InfluxQL can do, and `transform` applies the rest in memory.
+//! [`execute`] parses and evaluates a query, reads the data through InfluxQL statements that the
+//! caller runs, and writes the annotated CSV that InfluxDB 2 clients read. `syntax` has the lexer,
+//! parser and AST. `evaluate` turns the AST into streams, `source` pushes down what InfluxQL can
+//! do, and `transform` applies the rest in memory.
 //!
 //! ```
 //! use tidewire_flux::{Options, Request, execute};
@@ -49,12 +50,14 @@ mod deprecated;
 mod error;
 mod evaluate;
 mod formula;
+mod merge;
 mod request;
 mod source;
 mod syntax;
 mod table;
 mod time;
 mod transform;
+mod value;
 
 use std::io::Write;
 
@@ -74,7 +77,8 @@ pub type Ask<'a> = dyn FnMut(&Statement, &str) -> Result<QueryResult, QueryError
 
 /// Runs a query, and writes its result as annotated CSV.
 ///
-/// If it fails after a part is written, the result ends with an error table, as InfluxDB 2 clients expect.
+/// If it fails after a part is written, the result ends with an error table, as InfluxDB 2 clients
+/// expect.
 ///
 /// # Errors
 /// The query is invalid or reading fails before anything is written; or writing to `out` fails.
@@ -86,16 +90,20 @@ pub fn execute(
 ) -> Result<(), FluxError> {
     let locate = |failure: error::Failure| failure.locate(&request.text);
     let now = request.now.unwrap_or(options.now);
-    let given = syntax::parse_extern(&request.given).map_err(locate)?;
+    let externs = syntax::parse_extern(&request.externs).map_err(locate)?;
     let statements = syntax::parse(&request.text).map_err(locate)?;
-    let yields = evaluate::evaluate(given, &statements, now).map_err(locate)?;
-    let limits = table::Limits { rows: options.most_rows, bytes: options.most_bytes };
-    let mut reader = source::Reader { ask, limits };
-    let mut writer = csv::Writer::new(out, &request.dialect);
+    let yields = evaluate::evaluate(externs, &statements, now).map_err(locate)?;
+
+    let limits = table::TableLimits { rows: options.most_rows, bytes: options.most_bytes };
+    let mut reader = source::StreamReader { ask, limits };
+    let mut writer = csv::CsvWriter::new(out, &request.dialect);
     for result in &yields {
-        match reader.tables(&result.stream).map_err(locate) {
-            Ok(tables) => writer.result(&result.name, &tables)?,
-            Err(error) if writer.has_written => return Ok(writer.error(&error.to_string())?),
+        match reader.read(&result.stream).map_err(locate) {
+            Ok(tables) => writer.write_result(&result.name, &tables)?,
+            Err(error) if writer.has_written => {
+                writer.write_error(&error.to_string())?;
+                break;
+            }
             Err(error) => return Err(error),
         }
     }

@@ -1,4 +1,5 @@
-//! A request as clients of InfluxDB 2 send it.
+//! The body of a query request as clients of InfluxDB 2 send it: the Flux text, variables for it,
+//! and the CSV dialect of the answer.
 
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -18,12 +19,13 @@ use crate::error::FluxError;
 pub struct Request {
     pub(crate) text: String,
     /// The `extern` variables, as an AST.
-    pub(crate) given: Json,
+    pub(crate) externs: Json,
     /// The time of `now()`, if the client sets it.
     pub(crate) now: Option<i64>,
     pub(crate) dialect: Dialect,
 }
 
+/// How the client wants the CSV of the result.
 #[derive(Clone, Debug)]
 pub(crate) struct Dialect {
     pub header: bool,
@@ -37,6 +39,8 @@ impl Default for Dialect {
     }
 }
 
+/// A row above the header that gives each column's type, whether it is in the group key, or its
+/// default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Annotation {
@@ -45,13 +49,14 @@ pub(crate) enum Annotation {
     Default,
 }
 
+/// The JSON of a request, before it is validated.
 #[derive(Deserialize)]
 struct Body {
     query: Option<String>,
     #[serde(rename = "type")]
     kind: Option<String>,
     #[serde(rename = "extern")]
-    given: Option<Json>,
+    externs: Option<Json>,
     now: Option<String>,
     dialect: Option<DialectBody>,
 }
@@ -64,7 +69,8 @@ struct DialectBody {
 }
 
 impl Request {
-    /// A plain query, as sent with the content type `application/vnd.flux`. The result has no annotations.
+    /// A plain query, as sent with the content type `application/vnd.flux`. The result has no
+    /// annotations.
     pub fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), ..Self::default() }
     }
@@ -74,7 +80,7 @@ impl Request {
     /// # Errors
     /// [`FluxError::Request`] describes the problem.
     pub fn read(json: &[u8]) -> Result<Self, FluxError> {
-        let invalid = |text: String| FluxError::Request(text);
+        let invalid = FluxError::Request;
         let body: Body = serde_json::from_slice(json).map_err(|error| {
             invalid(format!(
                 "{error}; send an object such as {{\"query\": \"from(bucket: …)\"}}, or the text alone \
@@ -86,33 +92,51 @@ impl Request {
         }
         let text = body.query.filter(|text| !text.is_empty());
         let text = text.ok_or_else(|| invalid("`query` is missing: the Flux query".to_owned()))?;
+
         let now = match body.now {
-            // Go clients send the year 1 for an unset time.
-            Some(now) => match now.parse::<jiff::Timestamp>() {
-                Ok(time) => i64::try_from(time.as_nanosecond()).ok(),
-                Err(error) => return Err(invalid(format!("`now` is not a time: {error}"))),
-            },
+            Some(now) => parse_now(&now)?,
             None => None,
         };
-        let requested = body.dialect.unwrap_or_default();
-        let delimiter = requested.delimiter.filter(|delimiter| !delimiter.is_empty());
-        let delimiter = delimiter.unwrap_or_else(|| ",".to_owned());
-        let mut letters = delimiter.chars();
-        let (Some(delimiter), None) = (letters.next(), letters.next()) else {
-            return Err(invalid(format!("the delimiter {delimiter:?} is not one character")));
-        };
-        if matches!(delimiter, '"' | '\r' | '\n' | '\u{fffd}') {
-            return Err(invalid(format!("{delimiter:?} cannot separate columns")));
-        }
-        let dialect = Dialect {
-            header: requested.header.unwrap_or(true),
-            delimiter,
-            annotations: requested.annotations.unwrap_or_default(),
-        };
-        Ok(Self { text, given: body.given.unwrap_or_default(), now, dialect })
+        let dialect = body.dialect.unwrap_or_default().validate()?;
+        Ok(Self { text, externs: body.externs.unwrap_or_default(), now, dialect })
     }
 
+    /// The Flux text of the query.
     pub fn text(&self) -> &str {
         &self.text
     }
+}
+
+/// Returns `None` for a time beyond 64 bits of nanoseconds, since Go clients send the year 1 for an
+/// unset time.
+fn parse_now(text: &str) -> Result<Option<i64>, FluxError> {
+    match text.parse::<jiff::Timestamp>() {
+        Ok(time) => Ok(i64::try_from(time.as_nanosecond()).ok()),
+        Err(error) => Err(FluxError::Request(format!("`now` is not a time: {error}"))),
+    }
+}
+
+impl DialectBody {
+    fn validate(self) -> Result<Dialect, FluxError> {
+        let default = Dialect::default();
+        let delimiter = match self.delimiter.as_deref() {
+            None | Some("") => default.delimiter,
+            Some(text) => parse_delimiter(text)?,
+        };
+        Ok(Dialect {
+            header: self.header.unwrap_or(default.header),
+            delimiter,
+            annotations: self.annotations.unwrap_or(default.annotations),
+        })
+    }
+}
+
+fn parse_delimiter(text: &str) -> Result<char, FluxError> {
+    let Ok(delimiter) = text.parse::<char>() else {
+        return Err(FluxError::Request(format!("the delimiter {text:?} is not one character")));
+    };
+    if matches!(delimiter, '"' | '\r' | '\n' | char::REPLACEMENT_CHARACTER) {
+        return Err(FluxError::Request(format!("{delimiter:?} cannot separate columns")));
+    }
+    Ok(delimiter)
 }

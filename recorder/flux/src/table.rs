@@ -1,16 +1,18 @@
-//! Tables, which flow from one function of a stream to the next.
+//! Tables, which flow from one function of a Flux query to the next.
 //!
-//! A column of the group key has one value in all rows. Tables of a stream have different keys.
+//! The data of a query is a list of tables. Each has a *group key*: some of its columns, such as
+//! the tags of a series, each with one value in all rows. No two tables of the list have the same
+//! key.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use tidewire_influxql::{FieldType, QueryError, Value};
 
-use crate::error::{Failure, Offset, Result};
+use crate::error::{Failure, QueryOffset, Result};
 
+/// The type of a column. Any of its cells may also be null.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ColumnKind {
     Boolean,
     Long,
     UnsignedLong,
@@ -19,7 +21,7 @@ pub(crate) enum Kind {
     Time,
 }
 
-impl Kind {
+impl ColumnKind {
     pub fn of(value: &Value) -> Option<Self> {
         Some(match value {
             Value::Null => return None,
@@ -36,7 +38,7 @@ impl Kind {
         matches!(self, Self::Long | Self::UnsignedLong | Self::Double)
     }
 
-    /// Its name in Flux.
+    /// The name of the type in Flux.
     pub fn name(self) -> &'static str {
         match self {
             Self::Boolean => "bool",
@@ -49,7 +51,7 @@ impl Kind {
     }
 }
 
-impl From<FieldType> for Kind {
+impl From<FieldType> for ColumnKind {
     fn from(kind: FieldType) -> Self {
         match kind {
             FieldType::Float => Self::Double,
@@ -63,30 +65,33 @@ impl From<FieldType> for Kind {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Cells {
-    /// One value in all rows.
-    Same(Value),
-    Each(Vec<Value>),
+    /// One value for all rows. It remains in a table without rows, which so keeps its group key.
+    Constant(Value),
+    /// One value for each row.
+    Varying(Vec<Value>),
 }
 
 impl Cells {
     pub fn get(&self, row: usize) -> &Value {
         match self {
-            Self::Same(value) => value,
-            Self::Each(values) => &values[row],
+            Self::Constant(value) => value,
+            Self::Varying(values) => &values[row],
         }
     }
 
-    pub fn same(&self) -> Option<&Value> {
+    pub fn as_constant(&self) -> Option<&Value> {
         match self {
-            Self::Same(value) => Some(value),
-            Self::Each(_) => None,
+            Self::Constant(value) => Some(value),
+            Self::Varying(_) => None,
         }
     }
 
-    fn take(&self, rows: &[usize]) -> Self {
+    fn select_rows(&self, rows: &[usize]) -> Self {
         match self {
-            Self::Same(value) => Self::Same(value.clone()),
-            Self::Each(values) => Self::Each(rows.iter().map(|row| values[*row].clone()).collect()),
+            Self::Constant(value) => Self::Constant(value.clone()),
+            Self::Varying(values) => {
+                Self::Varying(rows.iter().map(|row| values[*row].clone()).collect())
+            }
         }
     }
 }
@@ -94,31 +99,44 @@ impl Cells {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Column {
     pub name: Arc<str>,
-    pub kind: Kind,
+    pub kind: ColumnKind,
     pub cells: Cells,
     /// Whether it is in the group key. Then its cells are constant.
-    pub key: bool,
+    pub is_key: bool,
 }
 
 impl Column {
-    pub fn new(name: &str, kind: Kind, cells: Cells) -> Self {
-        Self { name: name.into(), kind, cells, key: false }
+    pub fn new(name: &str, kind: ColumnKind, cells: Cells) -> Self {
+        Self { name: name.into(), kind, cells, is_key: false }
     }
 
     /// A column of the group key.
-    pub fn key(name: &str, kind: Kind, value: Value) -> Self {
-        Self { name: name.into(), kind, cells: Cells::Same(value), key: true }
+    pub fn key(name: &str, kind: ColumnKind, value: Value) -> Self {
+        Self { name: name.into(), kind, cells: Cells::Constant(value), is_key: true }
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let Cells::Varying(values) = &self.cells else { return size_of::<Self>() };
+        let mut bytes = size_of::<Self>() + size_of_val(&values[..]);
+        if self.kind == ColumnKind::Text {
+            for value in values {
+                if let Value::Text(text) = value {
+                    bytes += text.len();
+                }
+            }
+        }
+        bytes
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Table {
     pub columns: Vec<Column>,
-    pub rows: usize,
+    pub row_count: usize,
 }
 
 impl Table {
-    pub fn place(&self, name: &str) -> Option<usize> {
+    pub fn index_of(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|column| *column.name == *name)
     }
 
@@ -126,67 +144,83 @@ impl Table {
         self.columns.iter().find(|column| *column.name == *name)
     }
 
-    /// The index of a required column.
-    pub fn require(&self, name: &str, at: Offset) -> Result<usize> {
-        self.place(name).ok_or_else(|| {
-            let known: Vec<&str> = self.columns.iter().map(|column| &*column.name).collect();
-            Failure::new(at, format!("there is no column `{name}`"))
-                .help(format!("there are: {}", known.join(", ")))
+    /// Returns the index of a column, or an error for the function at `position` that needs it.
+    pub fn require(&self, name: &str, position: QueryOffset) -> Result<usize> {
+        self.index_of(name).ok_or_else(|| {
+            let names: Vec<&str> = self.columns.iter().map(|column| &*column.name).collect();
+            Failure::new(position, format!("there is no column `{name}`"))
+                .help(format!("there are: {}", names.join(", ")))
         })
     }
 
     /// Moves a column to another index.
-    pub fn move_to(&mut self, name: &str, to: usize) {
-        if let Some(from) = self.place(name) {
+    pub fn move_column(&mut self, name: &str, to: usize) {
+        if let Some(from) = self.index_of(name) {
             let column = self.columns.remove(from);
             self.columns.insert(to.min(self.columns.len()), column);
         }
     }
 
-    /// Some of its rows, in this order.
-    pub fn take(&self, rows: &[usize]) -> Self {
+    /// Returns a table with copies of these rows, in this order.
+    pub fn select_rows(&self, rows: &[usize]) -> Self {
         let column = |column: &Column| Column {
             name: column.name.clone(),
-            cells: column.cells.take(rows),
+            cells: column.cells.select_rows(rows),
             ..*column
         };
-        Self { columns: self.columns.iter().map(column).collect(), rows: rows.len() }
+        Self { columns: self.columns.iter().map(column).collect(), row_count: rows.len() }
     }
 
     /// The columns of the group key.
-    pub fn keys(&self) -> impl Iterator<Item = &Column> {
-        self.columns.iter().filter(|column| column.key)
+    pub fn key_columns(&self) -> impl Iterator<Item = &Column> {
+        self.columns.iter().filter(|column| column.is_key)
     }
 
-    /// Its encoded group key, for hashing.
-    fn append_key(&self) -> Vec<u8> {
-        let mut keys: Vec<&Column> = self.keys().collect();
-        keys.sort_by(|a, b| a.name.cmp(&b.name));
-        let mut mark = Vec::new();
-        for key in keys {
-            self::append_key(&Value::Text(key.name.clone()), &mut mark);
-            self::append_key(key.cells.get(0), &mut mark);
-        }
-        mark
+    /// Returns a table with the same group key and one column of `values`, which replaces a key
+    /// column of that name.
+    pub fn key_with_column(&self, name: &str, kind: ColumnKind, values: Vec<Value>) -> Self {
+        let row_count = values.len();
+        let mut columns: Vec<Column> = self.key_columns().cloned().collect();
+        columns.retain(|column| *column.name != *name);
+        columns.push(Column::new(name, kind, Cells::Varying(values)));
+        Self { columns, row_count }
+    }
+
+    /// Encodes the group key for hashing. The order of the columns makes no difference.
+    pub fn encoded_key(&self) -> Vec<u8> {
+        let mut columns: Vec<&Column> = self.key_columns().collect();
+        columns.sort_by(|a, b| a.name.cmp(&b.name));
+        encode_group_key(columns)
     }
 
     fn memory_bytes(&self) -> usize {
-        let cells = self.columns.iter().map(|column| match &column.cells {
-            Cells::Same(_) => 0,
-            Cells::Each(values) if column.kind == Kind::Text => {
-                let text =
-                    |value: &Value| if let Value::Text(text) = value { text.len() } else { 0 };
-                size_of_val(&values[..]) + values.iter().map(text).sum::<usize>()
-            }
-            Cells::Each(values) => size_of_val(&values[..]),
-        });
-        cells.sum::<usize>() + self.columns.len() * size_of::<Column>()
+        self.columns.iter().map(Column::memory_bytes).sum()
     }
 }
 
-/// Appends an unambiguous encoding of a value.
-pub(crate) fn append_key(value: &Value, out: &mut Vec<u8>) {
-    let (kind, bytes) = match value {
+/// Encodes the names and the values of key columns.
+pub(crate) fn encode_group_key<'c>(columns: impl IntoIterator<Item = &'c Column>) -> Vec<u8> {
+    let mut key = Vec::new();
+    for column in columns {
+        append_key(&Value::Text(column.name.clone()), &mut key);
+        append_key(column.cells.get(0), &mut key);
+    }
+    key
+}
+
+/// Encodes values as a key for hash maps.
+pub(crate) fn encode_values<'v>(values: impl IntoIterator<Item = &'v Value>) -> Vec<u8> {
+    let mut key = Vec::new();
+    for value in values {
+        append_key(value, &mut key);
+    }
+    key
+}
+
+/// Appends an unambiguous encoding of a value: a byte for its type, then its bits. A string has its
+/// length there, followed by its text.
+fn append_key(value: &Value, out: &mut Vec<u8>) {
+    let (type_code, bits) = match value {
         Value::Null => (0, 0),
         Value::Float(value) => (1, value.to_bits()),
         Value::Integer(value) => (2, *value as u64),
@@ -195,8 +229,8 @@ pub(crate) fn append_key(value: &Value, out: &mut Vec<u8>) {
         Value::Time(value) => (5, *value as u64),
         Value::Text(text) => (6, text.len() as u64),
     };
-    out.push(kind);
-    out.extend(bytes.to_ne_bytes());
+    out.push(type_code);
+    out.extend(bits.to_ne_bytes());
     if let Value::Text(text) = value {
         out.extend(text.as_bytes());
     }
@@ -204,93 +238,39 @@ pub(crate) fn append_key(value: &Value, out: &mut Vec<u8>) {
 
 /// Limits on the tables in memory.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
+pub(crate) struct TableLimits {
     pub rows: usize,
     pub bytes: usize,
 }
 
-impl Limits {
+impl TableLimits {
     pub fn check(&self, tables: &[Table]) -> Result<()> {
-        let rows = tables.iter().map(|table| table.rows).sum();
+        let rows = tables.iter().map(|table| table.row_count).sum();
         self.check_size(rows, tables.iter().map(Table::memory_bytes).sum())
     }
 
     /// Fails if this size exceeds the limits.
     pub fn check_size(&self, rows: usize, bytes: usize) -> Result<()> {
+        self.check_rows(rows)?;
+        self.check_bytes(bytes)
+    }
+
+    pub fn check_rows(&self, rows: usize) -> Result<()> {
         if rows > self.rows {
             return Err(QueryError::TooLarge { most: self.rows }.into());
         }
+        Ok(())
+    }
+
+    pub fn check_bytes(&self, bytes: usize) -> Result<()> {
         if bytes > self.bytes {
             return Err(QueryError::TooLong { most: self.bytes }.into());
         }
         Ok(())
     }
-}
 
-/// Merges tables with equal group keys, in order of arrival.
-pub(crate) fn merge(tables: Vec<Table>, limits: Limits, at: Offset) -> Result<Vec<Table>> {
-    let mut indices: HashMap<Vec<u8>, usize> = HashMap::new();
-    let mut groups: Vec<Vec<Table>> = Vec::new();
-    for table in tables {
-        let index = *indices.entry(table.append_key()).or_insert(groups.len());
-        if index == groups.len() {
-            groups.push(Vec::new());
-        }
-        groups[index].push(table);
+    /// Fails if this many values would exceed the limit on bytes, even without the text of strings.
+    pub fn check_cells(&self, cells: usize) -> Result<()> {
+        self.check_bytes(cells.saturating_mul(size_of::<Value>()))
     }
-    groups.into_iter().map(|group| join(group, limits, at)).collect()
-}
-
-/// Concatenates tables. Columns that one lacks are null in its rows.
-fn join(mut tables: Vec<Table>, limits: Limits, at: Offset) -> Result<Table> {
-    if tables.len() == 1 {
-        return Ok(tables.remove(0));
-    }
-    let mut names: HashMap<Arc<str>, usize> = HashMap::new();
-    let mut columns: Vec<Column> = Vec::new();
-    for column in tables.iter().flat_map(|table| &table.columns) {
-        match names.get(&column.name) {
-            Some(index) if columns[*index].kind != column.kind => {
-                let (name, a, b) = (&column.name, columns[*index].kind, column.kind);
-                let message =
-                    format!("the column `{name}` would hold both {} and {}", a.name(), b.name());
-                return Err(Failure::new(at, message).help(
-                    "group by _field, filter for one of them, or convert them to one type: \
-                     |> toFloat()",
-                ));
-            }
-            Some(_) => {}
-            None => {
-                names.insert(column.name.clone(), columns.len());
-                columns.push(Column { cells: Cells::Same(Value::Null), ..column.clone() });
-            }
-        }
-    }
-    let rows = tables.iter().map(|table| table.rows).sum::<usize>();
-    limits
-        .check_size(rows, rows.saturating_mul(columns.len()).saturating_mul(size_of::<Value>()))?;
-    for column in &mut columns {
-        let parts = tables.iter().map(|table| {
-            let cells = table.column(&column.name).map(|column| &column.cells);
-            (cells.unwrap_or(&Cells::Same(Value::Null)), table.rows)
-        });
-        let parts: Vec<(&Cells, usize)> = parts.collect();
-        let filled = parts.iter().filter(|(_, rows)| *rows > 0);
-        let mut values = filled.map(|(cells, _)| cells.same());
-        let first = values.next().unwrap_or_else(|| parts[0].0.same());
-        column.cells = match first {
-            Some(value) if values.all(|other| other == Some(value)) => Cells::Same(value.clone()),
-            _ => {
-                let mut all = Vec::with_capacity(rows);
-                for (cells, rows) in parts {
-                    match cells {
-                        Cells::Same(value) => all.extend(std::iter::repeat_n(value, rows).cloned()),
-                        Cells::Each(values) => all.extend_from_slice(values),
-                    }
-                }
-                Cells::Each(all)
-            }
-        };
-    }
-    Ok(Table { columns, rows })
 }

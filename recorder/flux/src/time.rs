@@ -1,4 +1,7 @@
-//! Calendar durations and time windows.
+//! Calendar durations, time ranges and the arithmetic of time windows.
+//!
+//! Times are nanoseconds since the Unix epoch, and saturate at the ends of `i64`. A *local* time is
+//! the reading of a zone's clocks, counted as if it were UTC.
 
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{Offset, TimeZone};
@@ -6,10 +9,34 @@ use jiff::{Span, Timestamp};
 use tidewire_influxql::calendar::{MAX_FIXED_LENGTH, to_local, to_utc};
 use tidewire_text::duration::sum_terms;
 
-const SECOND: i64 = 1_000_000_000;
-const DAY: i64 = 24 * 3600 * SECOND;
+pub(crate) const SECOND: i64 = 1_000_000_000;
+pub(crate) const DAY: i64 = 24 * 3600 * SECOND;
 
-/// A duration. Months have no fixed length.
+/// A duration has fewer months than this. These 8,000 years cover all timestamps.
+const MAX_MONTHS: i64 = 100_000;
+
+/// Parses a time with a zone, such as `2026-05-01T12:00:00Z`, if an `i64` can hold it.
+pub(crate) fn parse_time(text: &str) -> Option<i64> {
+    let time: Timestamp = text.parse().ok()?;
+    i64::try_from(time.as_nanosecond()).ok()
+}
+
+/// The times from `start` up to, but not including, `stop`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TimeRange {
+    pub start: i64,
+    pub stop: i64,
+}
+
+impl TimeRange {
+    pub const ALL: Self = Self { start: i64::MIN, stop: i64::MAX };
+
+    pub fn intersection(self, other: Self) -> Self {
+        Self { start: self.start.max(other.start), stop: self.stop.min(other.stop) }
+    }
+}
+
+/// A duration. Its months are counted separately, since they have no fixed length.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Duration {
     pub months: i64,
@@ -17,7 +44,7 @@ pub(crate) struct Duration {
 }
 
 impl Duration {
-    /// `inf`
+    /// The value of Flux's `inf`.
     pub const FOREVER: Self = Self { months: 0, ns: i64::MAX };
 
     /// Parses `1h30m`. `None` if it is invalid or overflows.
@@ -27,7 +54,7 @@ impl Duration {
 
     /// Adds a count of a unit.
     pub fn plus(self, count: i64, unit: &str) -> Option<Self> {
-        let (months, ns) = match unit {
+        let (unit_months, unit_ns) = match unit {
             "ns" => (0, 1),
             "us" | "µs" | "μs" => (0, 1000),
             "ms" => (0, 1_000_000),
@@ -40,10 +67,12 @@ impl Duration {
             "y" => (12, 0),
             _ => return None,
         };
-        // 8,000 years of months cover all timestamps.
-        let months = self.months.checked_add(count.checked_mul(months)?);
-        let months = months.filter(|months| months.abs() < 100_000)?;
-        Some(Self { months, ns: self.ns.checked_add(count.checked_mul(ns)?)? })
+        let months = self.months.checked_add(count.checked_mul(unit_months)?)?;
+        if months.abs() >= MAX_MONTHS {
+            return None;
+        }
+        let ns = self.ns.checked_add(count.checked_mul(unit_ns)?)?;
+        Some(Self { months, ns })
     }
 
     pub fn negated(self) -> Self {
@@ -52,33 +81,39 @@ impl Duration {
 
     /// Adds this duration to a time in nanoseconds since the Unix epoch.
     pub fn after(self, time: i64) -> i64 {
-        let time = match self.months {
-            0 => time,
-            months => {
-                let moved = utc(time).checked_add(Span::new().months(months));
-                moved.ok().and_then(since_1970).unwrap_or(if months < 0 {
-                    i64::MIN
-                } else {
-                    i64::MAX
-                })
-            }
-        };
-        time.saturating_add(self.ns)
+        add_months(time, self.months).saturating_add(self.ns)
+    }
+
+    /// Whether it is positive, and does not mix months with other units.
+    fn is_window_length(self) -> bool {
+        (self.months > 0 && self.ns == 0) || (self.months == 0 && self.ns > 0)
     }
 }
 
-fn utc(time: i64) -> DateTime {
+fn add_months(time: i64, months: i64) -> i64 {
+    if months == 0 {
+        return time;
+    }
+    let saturated = if months < 0 { i64::MIN } else { i64::MAX };
+    match to_datetime(time).checked_add(Span::new().months(months)) {
+        Ok(moved) => to_nanoseconds(moved).unwrap_or(saturated),
+        Err(_) => saturated,
+    }
+}
+
+fn to_datetime(time: i64) -> DateTime {
     // Every `i64` is a valid timestamp.
     let time = Timestamp::from_nanosecond(i128::from(time)).unwrap_or_default();
     Offset::UTC.to_datetime(time)
 }
 
-fn since_1970(time: DateTime) -> Option<i64> {
+fn to_nanoseconds(time: DateTime) -> Option<i64> {
     let time = TimeZone::UTC.to_timestamp(time).ok()?;
     i64::try_from(time.as_nanosecond()).ok()
 }
 
-/// Tumbling or overlapping time windows.
+/// An endless sequence of time windows. Window number `n` begins at `n * every + offset` after the
+/// epoch, and lasts for `period`. So windows may overlap or leave gaps.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Windows {
     every: Duration,
@@ -88,60 +123,67 @@ pub(crate) struct Windows {
     zone: Option<TimeZone>,
 }
 
+/// Windows that follow each other without gaps and have a fixed length, in nanoseconds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FixedGrid {
+    pub every: i64,
+    pub offset: i64,
+}
+
 impl Windows {
     /// `None` if they would have no length, or mix months with days.
     pub fn new(every: Duration, period: Duration, offset: Duration) -> Option<Self> {
-        let length = |of: Duration| of.months > 0 && of.ns == 0 || of.months == 0 && of.ns > 0;
-        let ok = length(every) && length(period) && offset.months == 0;
-        ok.then_some(Self { every, period, offset: offset.ns, zone: None })
+        let is_valid = every.is_window_length() && period.is_window_length() && offset.months == 0;
+        is_valid.then_some(Self { every, period, offset: offset.ns, zone: None })
     }
 
-    /// Aligns the windows to the clocks of a zone. Short ones keep their length, and are aligned as at `now`.
+    /// Aligns the windows to the clocks of a zone. Short ones keep their length, and are aligned as
+    /// at `now`.
     pub fn in_zone(self, zone: &TimeZone, now: i64) -> Self {
-        let is_short = |it: Duration| it.months == 0 && it.ns <= MAX_FIXED_LENGTH;
-        if zone.to_fixed_offset().is_ok() || is_short(self.every) && is_short(self.period) {
-            let offset = self.offset.saturating_sub(to_local(zone, now) - now);
+        let is_short = |duration: Duration| duration.months == 0 && duration.ns <= MAX_FIXED_LENGTH;
+        if zone.to_fixed_offset().is_ok() || (is_short(self.every) && is_short(self.period)) {
+            let zone_offset = to_local(zone, now) - now;
+            let offset = self.offset.saturating_sub(zone_offset);
             return Self { offset, ..self };
         }
         Self { zone: Some(zone.clone()), ..self }
     }
 
-    /// All time is one window.
-    pub fn is_one(&self) -> bool {
+    /// Whether all time is one window.
+    pub fn is_single(&self) -> bool {
         self.every == Duration::FOREVER
     }
 
-    /// Length and offset in nanoseconds, if the windows are tumbling and of fixed length.
-    pub fn plain(&self) -> Option<(i64, i64)> {
-        let is_plain = self.every == self.period
+    /// Returns the windows as a fixed grid, if they are one. Only those are pushed down to
+    /// InfluxQL.
+    pub fn fixed_grid(&self) -> Option<FixedGrid> {
+        let is_fixed = self.every == self.period
             && self.every.months == 0
-            && !self.is_one()
+            && !self.is_single()
             && self.zone.is_none();
-        is_plain.then_some((self.every.ns, self.offset))
+        is_fixed.then_some(FixedGrid { every: self.every.ns, offset: self.offset })
     }
 
     /// The number of the last window that begins at a time or before.
-    pub fn last(&self, time: i64) -> i64 {
-        let Some(zone) = &self.zone else { return self.last_local(time) };
-        let mut number = self.last_local(to_local(zone, time));
-        // In the second pass through a repeated hour, later windows have begun already.
-        if to_utc(zone, to_local(zone, time)) < time {
-            let change = zone
-                .preceding(Timestamp::from_nanosecond(i128::from(time) + 1).unwrap_or_default())
-                .next();
-            let before =
-                change.and_then(|it| i64::try_from(it.timestamp().as_nanosecond() - 1).ok());
-            number = before.map_or(number, |before| self.last_local(to_local(zone, before)));
+    pub fn last_begun(&self, time: i64) -> i64 {
+        let Some(zone) = &self.zone else { return self.last_begun_local(time) };
+        let local = to_local(zone, time);
+
+        // When clocks are set back, an hour repeats. In its second pass, all windows up to the
+        // change of clocks have begun already.
+        let is_second_pass = to_utc(zone, local) < time;
+        if is_second_pass && let Some(before_change) = just_before_clock_change(zone, time) {
+            return self.last_begun_local(to_local(zone, before_change));
         }
-        number
+        self.last_begun_local(local)
     }
 
-    fn last_local(&self, time: i64) -> i64 {
+    fn last_begun_local(&self, time: i64) -> i64 {
         let time = time.saturating_sub(self.offset);
         match self.every.months {
             0 => time.div_euclid(self.every.ns),
             every => {
-                let time = utc(time);
+                let time = to_datetime(time);
                 let months = (i64::from(time.year()) - 1970) * 12 + i64::from(time.month()) - 1;
                 months.div_euclid(every)
             }
@@ -149,30 +191,43 @@ impl Windows {
     }
 
     /// The inclusive start and the exclusive end of a window.
-    pub fn bounds(&self, number: i64) -> (i64, i64) {
+    pub fn bounds(&self, number: i64) -> TimeRange {
         let start = match self.every.months {
             0 => number.saturating_mul(self.every.ns),
-            every => month(number.saturating_mul(every)),
+            every => month_start(number.saturating_mul(every)),
         };
         let end = match (self.every.months, self.period.months) {
-            (every @ 1.., more @ 1..) => month(number.saturating_mul(every).saturating_add(more)),
+            (every @ 1.., period @ 1..) => {
+                month_start(number.saturating_mul(every).saturating_add(period))
+            }
             _ => self.period.after(start),
         };
-        let instant = |local: i64| {
+        let to_instant = |local: i64| {
             let local = local.saturating_add(self.offset);
             self.zone.as_ref().map_or(local, |zone| to_utc(zone, local))
         };
-        (instant(start), instant(end))
+        TimeRange { start: to_instant(start), stop: to_instant(end) }
     }
 }
 
 /// The start of a month, counted from January 1970.
-fn month(number: i64) -> i64 {
-    let year = i16::try_from(1970 + number.div_euclid(12)).ok();
+fn month_start(number: i64) -> i64 {
+    checked_month_start(number).unwrap_or(if number < 0 { i64::MIN } else { i64::MAX })
+}
+
+fn checked_month_start(number: i64) -> Option<i64> {
+    let year = i16::try_from(1970 + number.div_euclid(12)).ok()?;
     let month = number.rem_euclid(12) as i8 + 1;
-    let date = year.and_then(|year| Date::new(year, month, 1).ok());
-    let time = date.and_then(|date| since_1970(date.to_datetime(jiff::civil::Time::midnight())));
-    time.unwrap_or(if number < 0 { i64::MIN } else { i64::MAX })
+    let date = Date::new(year, month, 1).ok()?;
+    to_nanoseconds(date.to_datetime(jiff::civil::Time::midnight()))
+}
+
+/// The last nanosecond before the latest change of a zone's clocks up to `time`.
+fn just_before_clock_change(zone: &TimeZone, time: i64) -> Option<i64> {
+    // `preceding` excludes its argument, but a change at `time` itself counts.
+    let just_after = Timestamp::from_nanosecond(i128::from(time) + 1).unwrap_or_default();
+    let change = zone.preceding(just_after).next()?;
+    i64::try_from(change.timestamp().as_nanosecond() - 1).ok()
 }
 
 #[cfg(test)]
@@ -210,15 +265,18 @@ mod tests {
             let windows = Windows::new(every, period, Duration { months: 0, ns: offset }).unwrap();
             for at in ["1969-12-31T23:59:59.5Z", "1970-01-01T00:00:00Z", "2024-06-30T22:00:00Z"] {
                 let at = time(at);
-                let last = windows.last(at);
-                let (start, end) = windows.bounds(last);
+                let last = windows.last_begun(at);
+                let TimeRange { start, stop: end } = windows.bounds(last);
                 assert!(start <= at && at < end, "{at}: {start} {end}");
-                assert!(windows.bounds(last + 1).0 > at);
+                assert!(windows.bounds(last + 1).start > at);
             }
         }
         let quarters = Windows::new(quarter, quarter, Duration::default()).unwrap();
-        let bounds = quarters.bounds(quarters.last(time("2024-05-05T05:05:05Z")));
-        assert_eq!(bounds, (time("2024-04-01T00:00:00Z"), time("2024-07-01T00:00:00Z")));
+        let bounds = quarters.bounds(quarters.last_begun(time("2024-05-05T05:05:05Z")));
+        assert_eq!(
+            (bounds.start, bounds.stop),
+            (time("2024-04-01T00:00:00Z"), time("2024-07-01T00:00:00Z"))
+        );
         for (every, period) in [(Duration::default(), hour), (hour, hour.negated())] {
             assert_eq!(Windows::new(every, period, Duration::default()), None);
         }

@@ -1,4 +1,7 @@
 //! The package `influxdata/influxdb/schema`, which lists the contents of a bucket.
+//!
+//! Each function expands to a stream of ordinary steps. `source::list` recognises these exact
+//! sequences and answers them without reading rows, so the two files must change together.
 
 use std::sync::Arc;
 
@@ -6,10 +9,14 @@ use tidewire_influxql::Value;
 use tidewire_influxql::statement::Op;
 
 use super::arguments::Arguments;
-use super::{Bucket, Evaluator, Source, Stream, Term};
-use crate::error::{Failure, Result};
+use super::{Bucket, Evaluator, Stream, StreamSource, Term, transforms};
+use crate::error::Result;
 use crate::formula::Formula;
-use crate::transform::{ColumnSelection, Transform};
+use crate::time::{DAY, TimeRange};
+use crate::transform::{ColumnSelection, Pivot, Transform};
+
+/// Without `start`, a listing covers this much time before now.
+const DEFAULT_LOOKBACK: i64 = 30 * DAY;
 
 const FUNCTIONS: [&str; 8] = [
     "schema.fieldKeys",
@@ -26,52 +33,86 @@ pub(super) fn find(name: &str) -> Option<&'static str> {
     FUNCTIONS.into_iter().find(|known| known.strip_prefix("schema.") == Some(name))
 }
 
-pub(super) fn call(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Term> {
-    let at = of.at;
-    if of.name == "schema.fieldsAsCols" {
-        let mut stream = of.tables()?;
-        let (rows, columns) = (vec!["_time".into()], vec!["_field".into()]);
-        stream.then(at, Transform::Pivot { rows, columns, value: "_value".into() })?;
-        return Ok(Term::Stream(stream));
+/// Calls one of [`FUNCTIONS`].
+pub(super) fn call(evaluator: &mut Evaluator, args: &mut Arguments) -> Result<Term> {
+    if args.function == "schema.fieldsAsCols" {
+        return fields_as_columns(args);
     }
-    let name = of.name;
-    let missing = |what: &str| Failure::new(at, format!("`{name}` needs the argument `{what}`"));
-    let bucket = of.text("bucket")?.ok_or_else(|| missing("bucket"))?;
-    let month = crate::time::Duration { months: 0, ns: 30 * 24 * 3600 * 1_000_000_000 };
-    let start = of.time("start", evaluator.now)?;
-    let start = start.unwrap_or_else(|| month.negated().after(evaluator.now));
-    let stop = of.time("stop", evaluator.now)?.unwrap_or(evaluator.now);
-    if start >= stop {
-        return Err(Failure::new(at, "cannot query an empty range"));
+
+    let mut stream = Stream::new(StreamSource::Bucket(bucket(args, evaluator.now)?));
+    if let Some(filter) = row_filter(evaluator, args)? {
+        stream.push_step(args.position, Transform::Filter(filter))?;
     }
-    let source = Source::Bucket(Bucket { at, name: bucket, range: Some((start, stop)) });
-    let mut stream = Stream { source, steps: Vec::new(), yielded: false };
-    if of.name.starts_with("schema.measurementT") || of.name.starts_with("schema.measurementF") {
-        let measurement = of.text("measurement")?.ok_or_else(|| missing("measurement"))?;
-        let column = Box::new(Formula::Column("_measurement".into()));
-        let value = Box::new(Formula::Value(Value::Text(measurement)));
-        stream.then(at, Transform::Filter(Formula::Binary(Op::Equal, column, value)))?;
-    } else if of.name != "schema.measurements" && of.named.iter().any(|(n, ..)| **n == *"predicate")
-    {
-        let predicate = evaluator.predicate(of, "predicate")?;
-        stream.then(at, Transform::Filter(predicate))?;
-    }
-    let value: Arc<str> = "_value".into();
-    let tag = match of.name {
-        "schema.measurements" => "_measurement".into(),
-        "schema.fieldKeys" | "schema.measurementFieldKeys" => "_field".into(),
+
+    let listing = match args.function {
+        "schema.measurements" => list_values("_measurement".into()),
+        "schema.fieldKeys" | "schema.measurementFieldKeys" => list_values("_field".into()),
         "schema.tagValues" | "schema.measurementTagValues" => {
-            of.text("tag")?.ok_or_else(|| missing("tag"))?
+            list_values(args.required_text("tag")?)
         }
-        _ => {
-            stream.then(at, Transform::Keys(value.clone()))?;
-            stream.then(at, Transform::Keep(ColumnSelection::Listed(vec![value.clone()])))?;
-            stream.then(at, Transform::Distinct(value))?;
-            return Ok(Term::Stream(stream));
-        }
+        // Only `tagKeys` and `measurementTagKeys` remain.
+        _ => list_key_names(),
     };
-    stream.then(at, Transform::Keep(ColumnSelection::Listed(vec![tag.clone()])))?;
-    stream.then(at, Transform::Group { columns: Vec::new(), except: false })?;
-    stream.then(at, Transform::Distinct(tag))?;
+    for transform in listing {
+        stream.push_step(args.position, transform)?;
+    }
     Ok(Term::Stream(stream))
+}
+
+fn fields_as_columns(args: &mut Arguments) -> Result<Term> {
+    let mut stream = args.tables()?;
+    let pivot = Pivot {
+        row_key: vec!["_time".into()],
+        column_key: vec!["_field".into()],
+        value_column: "_value".into(),
+    };
+    stream.push_step(args.position, Transform::Pivot(pivot))?;
+    Ok(Term::Stream(stream))
+}
+
+fn bucket(args: &mut Arguments, now: i64) -> Result<Bucket> {
+    let name = args.required_text("bucket")?;
+    let start = args.time("start", now)?.unwrap_or(now.saturating_sub(DEFAULT_LOOKBACK));
+    let stop = args.time("stop", now)?.unwrap_or(now);
+    if start >= stop {
+        return Err(args.error("cannot query an empty range"));
+    }
+    Ok(Bucket { position: args.position, name, range: Some(TimeRange { start, stop }) })
+}
+
+/// Returns the filter for the argument `measurement` or `predicate`, whichever the function takes.
+fn row_filter(evaluator: &mut Evaluator, args: &mut Arguments) -> Result<Option<Formula>> {
+    match args.function {
+        "schema.measurements" => Ok(None),
+        "schema.measurementFieldKeys"
+        | "schema.measurementTagKeys"
+        | "schema.measurementTagValues" => {
+            let column = Formula::Column("_measurement".into());
+            let name = Formula::Value(Value::Text(args.required_text("measurement")?));
+            Ok(Some(Formula::Binary(Op::Equal, Box::new(column), Box::new(name))))
+        }
+        _ => match args.take("predicate") {
+            Some(callback) => transforms::predicate(evaluator, callback).map(Some),
+            None => Ok(None),
+        },
+    }
+}
+
+/// The steps that list the distinct values of a column.
+fn list_values(column: Arc<str>) -> [Transform; 3] {
+    [
+        Transform::Keep(ColumnSelection::Listed(vec![column.clone()])),
+        Transform::Group { columns: Vec::new(), except: false },
+        Transform::Distinct(column),
+    ]
+}
+
+/// The steps that list the names of all columns in group keys.
+fn list_key_names() -> [Transform; 3] {
+    let column: Arc<str> = "_value".into();
+    [
+        Transform::Keys(column.clone()),
+        Transform::Keep(ColumnSelection::Listed(vec![column.clone()])),
+        Transform::Distinct(column),
+    ]
 }

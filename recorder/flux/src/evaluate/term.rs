@@ -1,15 +1,22 @@
-//! The values that expressions evaluate to.
+//! *Terms*, the values that Flux expressions evaluate to, and the scopes that hold them.
+//!
+//! A query is evaluated before any data is read. So besides constants, a term can describe later
+//! work: a formula to compute for each row, or a stream of tables to read.
 
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::Pattern;
 
-use crate::error::{Failure, Offset, Result};
-use crate::formula::{Formula, describe};
+use crate::error::{Failure, QueryOffset, Result};
+use crate::formula::Formula;
 use crate::syntax::{Function, Literal};
-use crate::time::Duration;
-use crate::transform::Step;
+use crate::time::{Duration, TimeRange};
+use crate::transform::{Step, Transform};
+use crate::value::describe;
+
+/// A stream may chain at most this many transforms.
+const MAX_STEPS: usize = 200;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Term {
@@ -18,9 +25,10 @@ pub(crate) enum Term {
     Pattern(Pattern),
     Array(Arc<[Term]>),
     Record(Arc<[(Arc<str>, Term)]>),
-    /// The symbolic row, and what `{r with …}` has changed in it.
+    /// The `r` of a row function, which stands for any row. It lists the columns that `{r with …}`
+    /// has changed.
     Row(Arc<[(Arc<str>, Formula)]>),
-    /// Depends on the row.
+    /// A value that depends on the row.
     Formula(Formula),
     Stream(Stream),
     /// A closure that the query defines.
@@ -33,14 +41,30 @@ pub(crate) enum Term {
 /// A source and the steps that are applied to it.
 #[derive(Clone, Debug)]
 pub(crate) struct Stream {
-    pub source: Source,
+    pub source: StreamSource,
     pub steps: Vec<Arc<Step>>,
     /// Whether its last step is `yield()`.
-    pub yielded: bool,
+    pub is_yielded: bool,
+}
+
+impl Stream {
+    pub fn new(source: StreamSource) -> Self {
+        Self { source, steps: Vec::new(), is_yielded: false }
+    }
+
+    pub fn push_step(&mut self, position: QueryOffset, transform: Transform) -> Result<()> {
+        if self.steps.len() == MAX_STEPS {
+            let message = format!("more than {MAX_STEPS} chained functions");
+            return Err(Failure::new(position, message));
+        }
+        self.steps.push(Arc::new(Step { position, transform }));
+        self.is_yielded = false;
+        Ok(())
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Source {
+pub(crate) enum StreamSource {
     Bucket(Bucket),
     /// The list of all buckets.
     Buckets,
@@ -48,16 +72,21 @@ pub(crate) enum Source {
     Windows,
 }
 
+/// The bucket that a call of `from()` names.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Bucket {
-    pub at: Offset,
+    pub position: QueryOffset,
     pub name: Arc<str>,
-    /// The inclusive start and the exclusive end.
-    pub range: Option<(i64, i64)>,
+    /// This is set by `range()`. A bucket cannot be read without it.
+    pub range: Option<TimeRange>,
 }
 
 impl Term {
-    /// For error messages.
+    pub fn symbolic_row() -> Self {
+        Self::Row([].into())
+    }
+
+    /// Says what kind of term it is, for error messages.
     pub fn describe(&self) -> String {
         match self {
             Self::Value(value) => describe(value),
@@ -75,13 +104,14 @@ impl Term {
     }
 
     /// Converts the term to a row expression.
-    pub fn formula(self, at: Offset) -> Result<Formula> {
+    pub fn into_formula(self, position: QueryOffset) -> Result<Formula> {
         match self {
             Self::Value(value) => Ok(Formula::Value(value)),
             Self::Formula(formula) => Ok(formula),
-            other => {
-                Err(Failure::new(at, format!("a value is expected here, not {}", other.describe())))
-            }
+            other => Err(Failure::new(
+                position,
+                format!("a value is expected here, not {}", other.describe()),
+            )),
         }
     }
 }
@@ -105,7 +135,20 @@ impl From<Formula> for Term {
     }
 }
 
-/// The variables in scope. Later ones shadow earlier ones.
+/// Looks up a member of a record, or a changed column of a row.
+pub(super) fn find_member<'m, T>(members: &'m [(Arc<str>, T)], name: &str) -> Option<&'m T> {
+    let (_, value) = members.iter().find(|(member, _)| **member == *name)?;
+    Some(value)
+}
+
+/// Appends a member, and removes any earlier one of that name.
+pub(super) fn set_member<T>(members: &mut Vec<(Arc<str>, T)>, name: &Arc<str>, value: T) {
+    members.retain(|(member, _)| member != name);
+    members.push((name.clone(), value));
+}
+
+/// The variables in scope, as a linked list that closures can share. Later ones shadow earlier
+/// ones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope(Option<Arc<Binding>>);
 
@@ -123,11 +166,11 @@ impl Scope {
 
     pub fn find(&self, name: &str) -> Option<&Term> {
         let mut scope = self;
-        while let Some(bound) = &scope.0 {
-            if *bound.name == *name {
-                return Some(&bound.term);
+        while let Some(binding) = &scope.0 {
+            if *binding.name == *name {
+                return Some(&binding.term);
             }
-            scope = &bound.outer;
+            scope = &binding.outer;
         }
         None
     }

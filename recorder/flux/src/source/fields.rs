@@ -1,189 +1,213 @@
-//! Resolves the measurements and fields that a stream reads, and the filters on their rows.
+//! Decides which measurements and fields a stream reads, and how its leading filters apply to each.
+//!
+//! In Flux, `_measurement` and `_field` are columns that any filter may test, while a `SELECT` must
+//! name them. So the fields are listed first, and the filters are evaluated for each as far as
+//! possible. What remains of a filter becomes a `WHERE` condition if it can, and else a *residual*
+//! filter that runs in memory.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
-use tidewire_influxql::statement::{Expr, Listing, Measurement, Op, Show, Statement, Which};
+use tidewire_influxql::result::Series;
+use tidewire_influxql::statement::{Expr, Listing, Measurement, Op, Which};
 
-use super::condition::{condition, join};
-use super::{ReadSpec, Reader};
-use crate::error::{Failure, Offset, Result};
-use crate::formula::{Formula, is_true};
-use crate::table::Kind;
+use super::condition::{join, to_condition};
+use super::{ReadSpec, StreamReader};
+use crate::error::{Failure, QueryOffset, Result};
+use crate::formula::{Formula, UsedAs};
+use crate::table::ColumnKind;
+use crate::value::{failure_at, is_true};
 
-/// The name and the type of a field.
-pub(super) type Field = (Arc<str>, Kind);
+#[derive(Clone, Debug)]
+pub(super) struct StoredField {
+    pub name: Arc<str>,
+    pub kind: ColumnKind,
+}
 
-/// Fields of a measurement that are read in the same way.
+pub(super) struct MeasurementFields {
+    pub measurement: Arc<str>,
+    pub fields: Vec<StoredField>,
+}
+
+/// One of the conditions that a row must all satisfy, and the position of its `filter()`.
+#[derive(Debug, PartialEq)]
+pub(super) struct Conjunct {
+    pub position: QueryOffset,
+    pub formula: Formula,
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) struct RowFilter {
+    pub condition: Option<Expr>,
+    pub residual: Vec<Conjunct>,
+}
+
+/// Fields of a measurement that have the same filter, and so can share a `SELECT`.
 #[derive(Debug)]
 pub(super) struct FieldSet {
     pub measurement: Arc<str>,
-    pub fields: Vec<Field>,
-    pub condition: Option<Expr>,
-    /// Residual filters for each row, with their offsets in the query.
-    pub rest: Vec<(Offset, Formula)>,
+    pub fields: Vec<StoredField>,
+    pub filter: RowFilter,
 }
 
-impl Reader<'_, '_> {
-    /// Lists the fields, and applies the filters to them.
-    pub(super) fn choose(
-        &mut self,
-        spec: &ReadSpec<'_>,
-        filters: &[(Offset, &Formula)],
-    ) -> Result<Vec<FieldSet>> {
-        let mut chosen: Vec<FieldSet> = Vec::new();
-        for (measurement, fields) in self.fields(spec, filters)? {
-            let first = chosen.len();
-            for (field, kind) in fields {
-                let parts = parts(filters, &known(spec, &measurement, Some(&field)))?;
-                let Some(parts) = parts else { continue };
-                let (mut conditions, mut rest) = (Vec::new(), Vec::new());
-                for (at, part) in parts {
-                    match condition(&part, &field, kind) {
-                        Some(condition) => conditions.push(condition),
-                        None => rest.push((at, part)),
-                    }
-                }
-                let condition = (!conditions.is_empty()).then(|| join(Op::And, conditions));
-                let same = chosen[first..]
-                    .iter_mut()
-                    .find(|other| other.condition == condition && other.rest == rest);
-                match same {
-                    Some(other) => other.fields.push((field, kind)),
-                    None => chosen.push(FieldSet {
+type MeasurementNames = BTreeSet<Arc<str>>;
+
+impl StreamReader<'_, '_> {
+    /// Returns the fields whose rows may pass the filters. The sets of one measurement are
+    /// adjacent.
+    pub(super) fn choose_fields(&mut self, spec: &ReadSpec<'_>) -> Result<Vec<FieldSet>> {
+        let mut sets: Vec<FieldSet> = Vec::new();
+        for MeasurementFields { measurement, fields } in self.list_fields(spec)? {
+            let first_set = sets.len();
+            for field in fields {
+                let Some(conjuncts) = spec.conjuncts(&measurement, Some(&field.name))? else {
+                    continue;
+                };
+                let filter = RowFilter::new(conjuncts, &field);
+                match sets[first_set..].iter_mut().find(|set| set.filter == filter) {
+                    Some(set) => set.fields.push(field),
+                    None => sets.push(FieldSet {
                         measurement: measurement.clone(),
-                        fields: vec![(field, kind)],
-                        condition,
-                        rest,
+                        fields: vec![field],
+                        filter,
                     }),
                 }
             }
         }
-        Ok(chosen)
+        Ok(sets)
     }
 
-    /// The fields of all measurements that the filters may match.
-    pub(super) fn fields(
-        &mut self,
-        spec: &ReadSpec<'_>,
-        filters: &[(Offset, &Formula)],
-    ) -> Result<Vec<(Arc<str>, Vec<Field>)>> {
-        let names = filters.iter().filter_map(|(_, filter)| measurements(filter));
-        let names = names.reduce(|a, b| a.intersection(&b).cloned().collect());
-        if names.as_ref().is_some_and(BTreeSet::is_empty) {
-            return Ok(Vec::new());
-        }
-        let from = match (&names, spec.policy) {
-            (Some(names), _) => names.iter().map(|name| spec.measurement(name)).collect(),
-            (None, None) => Vec::new(),
-            (None, Some(_)) => {
-                let all =
-                    "".parse().map_err(|error: String| Failure::new(Offset::new(0), error))?;
-                vec![Measurement { which: Which::Pattern(all), ..spec.measurement("") }]
+    /// Lists the fields of all measurements that the filters may match.
+    pub(super) fn list_fields(&mut self, spec: &ReadSpec<'_>) -> Result<Vec<MeasurementFields>> {
+        let requested = measurements_passing_all(spec.filters.iter().map(|filter| filter.formula));
+        let from = match &requested {
+            Some(names) if names.is_empty() => return Ok(Vec::new()),
+            Some(names) => names.iter().map(|name| spec.measurement(name)).collect(),
+            None if spec.policy.is_none() => Vec::new(),
+            None => {
+                // Only `FROM` can name a retention policy, so it gets a pattern that matches all.
+                let any_name =
+                    "".parse().map_err(|error: String| Failure::new(QueryOffset::new(0), error))?;
+                vec![Measurement { which: Which::Pattern(any_name), ..spec.measurement("") }]
             }
         };
-        let result = self.ask(spec, &show(Listing::FieldKeys, from))?;
+
+        let result = self.show(spec.database, Listing::FieldKeys, from, None)?;
         if result.series.is_empty() {
             self.check_policy(spec)?;
         }
-        let measurement = |series: tidewire_influxql::result::Series| {
-            let field = |row: &[Value]| {
-                let [Value::Text(name), Value::Text(kind)] = row else { return None };
-                let kind = match &**kind {
-                    "float" => Kind::Double,
-                    "integer" => Kind::Long,
-                    "unsigned" => Kind::UnsignedLong,
-                    "boolean" => Kind::Boolean,
-                    _ => Kind::Text,
-                };
-                Some((name.clone(), kind))
-            };
-            let mut fields: Vec<Field> = series.rows().filter_map(field).collect();
-            // It may have another type in another retention policy.
-            fields.dedup_by(|a, b| a.0 == b.0);
-            // The topic `rt/scan` keeps the name `/scan` if the filters have that one.
-            let name = series.name.unwrap_or_default();
-            let requested = names.as_ref().and_then(|names| {
-                names.get(&*name).or_else(|| names.get(tidewire_qos::names::ros_topic(&name)?))
-            });
-            (requested.cloned().unwrap_or_else(|| name.into()), fields)
+        let requested = requested.unwrap_or_default();
+        Ok(result.series.into_iter().map(|series| parse_field_keys(series, &requested)).collect())
+    }
+}
+
+/// Parses what `SHOW FIELD KEYS` says about one measurement.
+fn parse_field_keys(series: Series, requested: &MeasurementNames) -> MeasurementFields {
+    let mut fields = Vec::new();
+    for row in series.rows() {
+        let [Value::Text(name), Value::Text(type_name)] = row else { continue };
+        let kind = match &**type_name {
+            "float" => ColumnKind::Double,
+            "integer" => ColumnKind::Long,
+            "unsigned" => ColumnKind::UnsignedLong,
+            "boolean" => ColumnKind::Boolean,
+            _ => ColumnKind::Text,
         };
-        Ok(result.series.into_iter().map(measurement).collect())
+        fields.push(StoredField { name: name.clone(), kind });
+    }
+    // A field is listed twice if it has another type in another retention policy.
+    fields.dedup_by(|a, b| a.name == b.name);
+
+    let stored_name = series.name.unwrap_or_default();
+    MeasurementFields { measurement: name_as_requested(&stored_name, requested), fields }
+}
+
+/// The topic `rt/scan` keeps its ROS name `/scan` if the filters use that one.
+fn name_as_requested(stored_name: &str, requested: &MeasurementNames) -> Arc<str> {
+    if !requested.contains(stored_name)
+        && let Some(ros_name) = tidewire_qos::names::ros_topic(stored_name)
+        && requested.contains(ros_name)
+    {
+        return ros_name.into();
+    }
+    stored_name.into()
+}
+
+impl RowFilter {
+    fn new(conjuncts: Vec<Conjunct>, field: &StoredField) -> Self {
+        let mut conditions = Vec::new();
+        let mut residual = Vec::new();
+        for conjunct in conjuncts {
+            match to_condition(&conjunct.formula, &field.name, field.kind) {
+                Some(condition) => conditions.push(condition),
+                None => residual.push(conjunct),
+            }
+        }
+        let condition = if conditions.is_empty() { None } else { Some(join(Op::And, conditions)) };
+        Self { condition, residual }
     }
 }
 
 impl ReadSpec<'_> {
-    pub(super) fn measurement(&self, name: &str) -> Measurement {
-        Measurement {
-            database: None,
-            policy: self.policy.map(str::to_owned),
-            which: Which::Name(name.to_owned()),
-        }
-    }
-}
-
-pub(super) fn show(what: Listing, from: Vec<Measurement>) -> Statement {
-    Statement::Show(Show { what, database: None, from, condition: None, limit: 0, offset: 0 })
-}
-
-/// The columns of a row that are known before it is read.
-pub(super) fn known<'a>(
-    spec: &'a ReadSpec<'_>,
-    measurement: &'a Arc<str>,
-    field: Option<&'a Arc<str>>,
-) -> impl Fn(&str) -> Option<Formula> + 'a {
-    move |name| {
-        Some(Formula::Value(match name {
-            "_measurement" => Value::Text(measurement.clone()),
-            "_field" => Value::Text(field?.clone()),
-            "_start" => Value::Time(spec.range.0),
-            "_stop" => Value::Time(spec.range.1),
-            _ => return None,
-        }))
-    }
-}
-
-/// The conjuncts that each row must satisfy. `None` if no row can pass.
-pub(super) fn parts(
-    filters: &[(Offset, &Formula)],
-    known: &dyn Fn(&str) -> Option<Formula>,
-) -> Result<Option<Vec<(Offset, Formula)>>> {
-    let mut parts = Vec::new();
-    for (at, filter) in filters {
-        let invalid = |(message, help): crate::formula::EvalError| {
-            let failure = Failure::new(*at, message);
-            if let Some(help) = help { failure.help(help) } else { failure }
+    /// Returns what remains of the filters for the rows of a measurement, or of one of its fields.
+    /// Returns `None` if no row can pass.
+    pub(super) fn conjuncts(
+        &self,
+        measurement: &Arc<str>,
+        field: Option<&Arc<str>>,
+    ) -> Result<Option<Vec<Conjunct>>> {
+        let known_column = |name: &str| {
+            Some(Formula::Value(match name {
+                "_measurement" => Value::Text(measurement.clone()),
+                "_field" => Value::Text(field?.clone()),
+                "_start" => Value::Time(self.range.start),
+                "_stop" => Value::Time(self.range.stop),
+                _ => return None,
+            }))
         };
-        match filter.specialize(known, true).map_err(invalid)? {
-            Formula::Value(value) if is_true(&value) => {}
-            Formula::Value(_) => return Ok(None),
-            Formula::All(more) => parts.extend(more.into_iter().map(|part| (*at, part))),
-            part => parts.push((*at, part)),
+
+        let mut conjuncts = Vec::new();
+        for filter in self.filters {
+            let position = filter.position;
+            let remaining = filter.formula.specialize(&known_column, UsedAs::Filter);
+            match remaining.map_err(failure_at(position))? {
+                Formula::Value(value) if is_true(&value) => {}
+                Formula::Value(_) => return Ok(None),
+                Formula::And(operands) => {
+                    for formula in operands {
+                        conjuncts.push(Conjunct { position, formula });
+                    }
+                }
+                formula => conjuncts.push(Conjunct { position, formula }),
+            }
         }
+        Ok(Some(conjuncts))
     }
-    Ok(Some(parts))
 }
 
-/// The only measurements that can pass, if a filter names them.
-fn measurements(filter: &Formula) -> Option<BTreeSet<Arc<str>>> {
+/// Returns the only measurements that can pass a filter, or `None` if any might.
+fn measurements_passing(filter: &Formula) -> Option<MeasurementNames> {
     match filter {
-        Formula::Binary(Op::Equal, left, right) => match (&**left, &**right) {
-            (Formula::Column(name), Formula::Value(Value::Text(value)))
-                if **name == *"_measurement" =>
-            {
-                Some([value.clone()].into())
+        Formula::Binary(Op::Equal, left, right) => {
+            let Formula::Column(column) = &**left else { return None };
+            let Formula::Value(Value::Text(name)) = &**right else { return None };
+            (**column == *"_measurement").then(|| BTreeSet::from([name.clone()]))
+        }
+        Formula::And(operands) => measurements_passing_all(operands.iter()),
+        Formula::Or(operands) => {
+            let mut names = BTreeSet::new();
+            for operand in operands {
+                names.extend(measurements_passing(operand)?);
             }
-            _ => None,
-        },
-        Formula::All(parts) => parts
-            .iter()
-            .filter_map(measurements)
-            .reduce(|a, b| a.intersection(&b).cloned().collect()),
-        Formula::Any(parts) => {
-            let all: Option<Vec<_>> = parts.iter().map(measurements).collect();
-            Some(all?.into_iter().flatten().collect())
+            Some(names)
         }
         _ => None,
     }
+}
+
+fn measurements_passing_all<'f>(
+    filters: impl Iterator<Item = &'f Formula>,
+) -> Option<MeasurementNames> {
+    filters.filter_map(measurements_passing).reduce(|a, b| a.intersection(&b).cloned().collect())
 }

@@ -1,200 +1,224 @@
-//! Executes streams: pushes down to InfluxQL what it can do, and applies the remaining steps in memory.
+//! Executes a *stream*: a source such as `from() |> range()`, and the steps after it.
+//!
+//! Data is read through InfluxQL statements. The first steps are *pushed down* into these where
+//! possible: the leading filters, and then a metadata listing, an aggregate, or a `group()` with
+//! the step after it. All later steps run in memory.
 
+mod buckets;
 mod condition;
 mod fields;
 mod list;
+mod mode;
 mod select;
+mod tables;
 
 use std::sync::Arc;
 
+use tidewire_influxql::Value;
 use tidewire_influxql::result::QueryResult;
-use tidewire_influxql::statement::{Listing, Statement};
-use tidewire_influxql::{QueryError, Value};
+use tidewire_influxql::statement::{Expr, Listing, Measurement, Show, Statement, Which};
 
 use crate::Ask;
-use crate::error::{Failure, Offset, Result};
-use crate::evaluate::{Bucket, Source, Stream};
+use crate::error::{Failure, QueryOffset, Result};
+use crate::evaluate::{Bucket, Stream, StreamSource};
 use crate::formula::Formula;
-use crate::table::{Cells, Column, Kind, Limits, Table};
-use crate::transform::{Aggregator, Context, Step, Transform};
+use crate::table::{Table, TableLimits};
+use crate::time::TimeRange;
+use crate::transform::{Aggregator, Step, StepContext, Transform};
+use buckets::split_bucket_name;
 use fields::FieldSet;
-use select::ReadMode;
+use list::ListKind;
+use mode::ReadMode;
 
-/// Reads tables for streams.
-pub(crate) struct Reader<'a, 'b> {
+/// The columns that hold the query's time range. They come first in most tables.
+const RANGE_COLUMNS: [&str; 2] = ["_start", "_stop"];
+
+pub(crate) struct StreamReader<'a, 'b> {
+    /// Runs an InfluxQL statement on a database.
     pub ask: &'a mut Ask<'b>,
-    pub limits: Limits,
+    pub limits: TableLimits,
 }
 
 /// What a stream reads.
 struct ReadSpec<'a> {
     database: &'a str,
     policy: Option<&'a str>,
-    /// The inclusive start and the exclusive end.
-    range: (i64, i64),
-    /// The columns that rows are grouped by, if series are merged.
-    by: Option<&'a [Arc<str>]>,
+    range: TimeRange,
+    filters: &'a [LeadingFilter<'a>],
+    /// The columns that rows are grouped by, if InfluxQL is to merge series.
+    group_by: Option<&'a [Arc<str>]>,
 }
 
-impl Reader<'_, '_> {
-    /// The result tables of a stream.
-    pub fn tables(&mut self, stream: &Stream) -> Result<Vec<Table>> {
-        let (mut tables, done, range) = match &stream.source {
-            Source::Bucket(bucket) => {
+/// A `filter()` that comes before any other kind of step.
+struct LeadingFilter<'a> {
+    position: QueryOffset,
+    formula: &'a Formula,
+}
+
+/// The tables that were read, and the steps that have yet to run on them.
+struct PartialResult<'s> {
+    tables: Vec<Table>,
+    remaining: &'s [Arc<Step>],
+}
+
+impl ReadSpec<'_> {
+    /// Names a measurement for `FROM`.
+    fn measurement(&self, name: &str) -> Measurement {
+        Measurement {
+            database: None,
+            policy: self.policy.map(str::to_owned),
+            which: Which::Name(name.to_owned()),
+        }
+    }
+}
+
+impl StreamReader<'_, '_> {
+    /// Returns the result tables of a stream.
+    pub fn read(&mut self, stream: &Stream) -> Result<Vec<Table>> {
+        match &stream.source {
+            StreamSource::Bucket(bucket) => {
                 let range = bucket.range.ok_or_else(|| unbounded(bucket))?;
-                let (tables, done) = self.bucket(bucket, range, &stream.steps)?;
-                (tables, done, Some(range))
+                let partial = self.read_bucket(bucket, range, &stream.steps)?;
+                self.run_in_memory(partial.tables, partial.remaining, Some(range))
             }
-            Source::Buckets => (self.buckets()?, 0, None),
-            Source::Windows => (Vec::new(), 0, None),
-        };
+            StreamSource::Buckets => {
+                let table = self.list_buckets()?;
+                self.run_in_memory(vec![table], &stream.steps, None)
+            }
+            // This source is only a placeholder for the callback of `aggregateWindow()`.
+            StreamSource::Windows => self.run_in_memory(Vec::new(), &stream.steps, None),
+        }
+    }
+
+    fn run_in_memory(
+        &self,
+        mut tables: Vec<Table>,
+        steps: &[Arc<Step>],
+        range: Option<TimeRange>,
+    ) -> Result<Vec<Table>> {
         self.limits.check(&tables)?;
-        for step in &stream.steps[done..] {
-            tables = step.run(tables, Context { limits: self.limits, range })?;
+        for step in steps {
+            tables = step.run(tables, StepContext { limits: self.limits, range })?;
         }
         Ok(tables)
     }
 
-    fn ask(&mut self, spec: &ReadSpec<'_>, statement: &Statement) -> Result<QueryResult> {
-        Ok((self.ask)(statement, spec.database)?)
-    }
-
-    /// Reads a bucket with its first steps pushed down. Also returns how many these were.
-    fn bucket(
+    /// Reads a bucket, and pushes down as many of the first steps as possible.
+    fn read_bucket<'s>(
         &mut self,
         bucket: &Bucket,
-        range: (i64, i64),
-        steps: &[Arc<Step>],
-    ) -> Result<(Vec<Table>, usize)> {
-        let (database, policy) = match bucket.name.split_once('/') {
-            Some((database, policy)) => (database, Some(policy)),
-            None => (&*bucket.name, None),
-        };
-        let spec = ReadSpec { database, policy, range, by: None };
-        let filters: Vec<(Offset, &Formula)> = steps
-            .iter()
-            .map_while(|step| match &step.what {
-                Transform::Filter(formula) => Some((step.at, formula)),
-                _ => None,
-            })
-            .collect();
-        let done = filters.len();
-        let steps = &steps[done..];
-        if let [first, second, third, ..] = steps
-            && let Some(of) = list::list_kind(&first.what, &second.what, &third.what)
+        range: TimeRange,
+        steps: &'s [Arc<Step>],
+    ) -> Result<PartialResult<'s>> {
+        let (database, policy) = split_bucket_name(&bucket.name);
+        let filters = leading_filters(steps);
+        let steps = &steps[filters.len()..];
+        let spec = ReadSpec { database, policy, range, filters: &filters, group_by: None };
+
+        if let Some((first_three, remaining)) = steps.split_first_chunk()
+            && let Some(kind) =
+                ListKind::recognise(first_three.each_ref().map(|step| &step.transform))
         {
-            return Ok((self.list(&spec, &filters, of)?, done + 3));
+            return Ok(PartialResult { tables: vec![self.list(&spec, kind)?], remaining });
         }
-        let chosen = self.choose(&spec, &filters)?;
-        // Residual filters must run before any other step.
-        let is_simple = chosen.iter().all(|chosen| chosen.rest.is_empty());
-        let step = steps.first().filter(|_| is_simple);
-        if let Some((step, mode)) = step.and_then(|step| Some((step, ReadMode::step(&step.what)?)))
-        {
-            return Ok((self.select(&spec, &chosen, mode, step.at)?, done + 1));
+
+        let sets = self.choose_fields(&spec)?;
+        // A filter that InfluxQL cannot express must see the raw rows, before any other step.
+        let are_filters_pushed_down = sets.iter().all(|set| set.filter.residual.is_empty());
+        if are_filters_pushed_down && let [step, remaining @ ..] = steps {
+            if let Some(mode) = ReadMode::for_transform(&step.transform) {
+                let tables = self.select(&spec, &sets, mode, step.position)?;
+                return Ok(PartialResult { tables, remaining });
+            }
+            if let Transform::Group { columns, except: false } = &step.transform
+                && !columns.iter().any(|name| matches!(&**name, "_time" | "_value"))
+            {
+                return self.read_grouped(&spec, &sets, columns, step.position, remaining);
+            }
         }
-        if let Some(step) = step
-            && let Transform::Group { columns, except: false } = &step.what
-            && !columns.iter().any(|name| matches!(&**name, "_time" | "_value"))
-        {
-            let tables = self.grouped(&spec, &chosen, columns, steps)?;
-            return Ok((tables, done + steps.len().min(2)));
-        }
-        Ok((self.select(&spec, &chosen, ReadMode::Rows, bucket.at)?, done))
+
+        let tables = self.select(&spec, &sets, ReadMode::Rows, bucket.position)?;
+        Ok(PartialResult { tables, remaining: steps })
     }
 
-    /// Pushes down a leading `group()`, and the step after it.
+    /// Runs a leading `group(columns)` at `position`, and the first of `later_steps`.
     ///
-    /// InfluxDB's storage does this, and keeps the range in the group key.
-    fn grouped(
+    /// InfluxDB's storage does this itself, and keeps the range in the group key. The result here
+    /// has the same shape.
+    fn read_grouped<'s>(
         &mut self,
         spec: &ReadSpec<'_>,
-        chosen: &[FieldSet],
+        sets: &[FieldSet],
         columns: &[Arc<str>],
-        steps: &[Arc<Step>],
-    ) -> Result<Vec<Table>> {
-        let at = steps[0].at;
-        let range = ["_start".into(), "_stop".into()];
-        let keys = range.into_iter().chain(columns.iter().cloned()).collect();
-        let group = Step { at, what: Transform::Group { columns: keys, except: false } };
-        let context = Context { limits: self.limits, range: Some(spec.range) };
-        let next = steps.get(1);
-        let is_one = matches!(chosen, [chosen] if chosen.fields.len() == 1);
-        let mode = next
-            .and_then(|next| ReadMode::step(&next.what))
-            .filter(|mode| mode.is_fold() && is_one);
-        let mut tables = match (next, mode) {
-            // The values of one field can be aggregated while they are read.
-            (Some(next), Some(mode)) => {
-                let spec = ReadSpec { by: Some(columns), ..*spec };
-                group.run(self.select(&spec, chosen, mode, next.at)?, context)?
-            }
-            (Some(next), None) => next.run(
-                group.run(self.select(spec, chosen, ReadMode::Rows, at)?, context)?,
-                context,
-            )?,
-            (None, _) => group.run(self.select(spec, chosen, ReadMode::Rows, at)?, context)?,
+        position: QueryOffset,
+        later_steps: &'s [Arc<Step>],
+    ) -> Result<PartialResult<'s>> {
+        let mut group_key = Vec::from(RANGE_COLUMNS.map(Arc::from));
+        group_key.extend_from_slice(columns);
+        let group =
+            Step { position, transform: Transform::Group { columns: group_key, except: false } };
+        let context = StepContext { limits: self.limits, range: Some(spec.range) };
+
+        let [next, remaining @ ..] = later_steps else {
+            let rows = self.select(spec, sets, ReadMode::Rows, position)?;
+            return Ok(PartialResult { tables: group.run(rows, context)?, remaining: &[] });
         };
-        if let Some(Transform::Aggregator(Aggregator::Count | Aggregator::Sum, column)) =
-            next.map(|next| &next.what)
+
+        let is_single_field = matches!(sets, [set] if set.fields.len() == 1);
+        let mut tables = match ReadMode::for_transform(&next.transform) {
+            // The values of one field can be aggregated while they are read. That does not work for
+            // a selector, whose row would lack the other tags.
+            Some(mode) if mode.is_aggregate() && is_single_field => {
+                let spec = ReadSpec { group_by: Some(columns), ..*spec };
+                let aggregated = self.select(&spec, sets, mode, next.position)?;
+                group.run(aggregated, context)?
+            }
+            _ => {
+                let rows = self.select(spec, sets, ReadMode::Rows, position)?;
+                let grouped = group.run(rows, context)?;
+                next.run(grouped, context)?
+            }
+        };
+
+        // InfluxDB puts these two aggregates right after the range.
+        if let Transform::Aggregator(Aggregator::Count | Aggregator::Sum, column) = &next.transform
         {
             for table in &mut tables {
-                table.move_to(column, 2);
+                table.move_column(column, RANGE_COLUMNS.len());
             }
         }
-        Ok(tables)
+        Ok(PartialResult { tables, remaining })
     }
 
-    /// Rejects an unknown retention policy. The caller's InfluxQL rejects unknown databases.
-    fn check_policy(&mut self, spec: &ReadSpec<'_>) -> Result<()> {
-        let Some(policy) = spec.policy else { return Ok(()) };
-        let policies = self.ask(spec, &fields::show(Listing::Policies, Vec::new()))?;
-        let mut rows = policies.series.iter().flat_map(|series| series.rows());
-        match rows.any(|row| matches!(row, [Value::Text(name), ..] if **name == *policy)) {
-            true => Ok(()),
-            false => Err(QueryError::NoDatabase(format!("{}/{policy}", spec.database)).into()),
-        }
+    /// Runs a `SHOW` statement. An empty `from` means all measurements.
+    fn show(
+        &mut self,
+        database: &str,
+        what: Listing,
+        from: Vec<Measurement>,
+        condition: Option<Expr>,
+    ) -> Result<QueryResult> {
+        let show = Show { what, database: None, from, condition, limit: 0, offset: 0 };
+        Ok((self.ask)(&Statement::Show(show), database)?)
     }
+}
 
-    /// All buckets: databases, and retention policies other than the default.
-    fn buckets(&mut self) -> Result<Vec<Table>> {
-        let spec = ReadSpec { database: "", policy: None, range: (0, 0), by: None };
-        let databases = self.ask(&spec, &fields::show(Listing::Databases, Vec::new()))?;
-        let mut names: Vec<(Value, Value, Value)> = Vec::new();
-        for row in databases.series.iter().flat_map(|series| series.rows()) {
-            let [Value::Text(database)] = row else { continue };
-            let spec = ReadSpec { database, ..spec };
-            let policies = self.ask(&spec, &fields::show(Listing::Policies, Vec::new()))?;
-            for row in policies.series.iter().flat_map(|series| series.rows()) {
-                let [Value::Text(policy), Value::Text(duration), _, _, default] = row else {
-                    continue;
-                };
-                let name = match *default == Value::Boolean(true) {
-                    true => database.clone(),
-                    false => format!("{database}/{policy}").into(),
-                };
-                let duration = crate::time::Duration::parse(duration).unwrap_or_default();
-                let policy = Value::Text(policy.clone());
-                names.push((Value::Text(name), policy, Value::Integer(duration.ns)));
-            }
-        }
-        let column = |name: &str, kind, value: &dyn Fn(&(Value, Value, Value)) -> Value| {
-            Column::new(name, kind, Cells::Each(names.iter().map(value).collect()))
-        };
-        let columns = vec![
-            column("name", Kind::Text, &|bucket| bucket.0.clone()),
-            column("id", Kind::Text, &|bucket| bucket.0.clone()),
-            Column::key("organizationID", Kind::Text, Value::from("tidewire")),
-            column("retentionPolicy", Kind::Text, &|bucket| bucket.1.clone()),
-            column("retentionPeriod", Kind::Long, &|bucket| bucket.2.clone()),
-        ];
-        Ok(vec![Table { columns, rows: names.len() }])
+fn leading_filters(steps: &[Arc<Step>]) -> Vec<LeadingFilter<'_>> {
+    let mut filters = Vec::new();
+    for step in steps {
+        let Transform::Filter(formula) = &step.transform else { break };
+        filters.push(LeadingFilter { position: step.position, formula });
     }
+    filters
+}
+
+fn all_rows(result: &QueryResult) -> impl Iterator<Item = &[Value]> {
+    result.series.iter().flat_map(|series| series.rows())
 }
 
 fn unbounded(bucket: &Bucket) -> Failure {
     let name = &bucket.name;
     let message = format!("cannot submit unbounded read to {name:?}");
-    Failure::new(bucket.at, message)
+    Failure::new(bucket.position, message)
         .help("give a time range, right after from(): |> range(start: -1h)")
 }

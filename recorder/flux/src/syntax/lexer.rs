@@ -1,20 +1,31 @@
-//! The lexer.
+//! Splits a Flux query into tokens for the parser.
+//!
+//! Two things depend on context. A slash is a division after an operand, and begins a regular
+//! expression elsewhere. And a string with interpolations is rewritten here, so the parser never
+//! sees one: `"a${x}b"` gives the tokens of `("a" + string(v: (x)) + "b")`.
 
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use tidewire_influxql::Value;
 
 use super::Literal;
-use crate::error::{Failure, Offset, Result};
-use crate::time::Duration;
+use crate::error::{Failure, QueryOffset, Result};
+use crate::time::{Duration, parse_time};
 
 const MAX_QUERY_BYTES: usize = 1 << 20;
 /// Each regular expression may take some megabytes.
 const MAX_PATTERNS: usize = 100;
+/// The lexer recurses for each string within an interpolation.
 const MAX_INTERPOLATION_DEPTH: usize = 8;
+/// An error quotes only strings that are shorter than this.
+const MAX_QUOTED_BYTES: usize = 30;
 
-/// Longer ones first.
+// In these shapes of a time literal's parts, `0` stands for any digit.
+const DATE_SHAPE: &str = "0000-00-00";
+const TIME_OF_DAY_SHAPE: &str = "T00:00:00";
+const ZONE_SHAPES: [&str; 3] = ["Z", "+00:00", "-00:00"];
+
+/// The first match wins, so longer marks come before their prefixes.
 const PUNCTUATION: [&str; 28] = [
     "|>", "=>", "==", "=~", "!=", "!~", "<=", ">=", "<-", "=", "<", ">", "(", ")", "[", "]", "{",
     "}", ",", ":", ".", "+", "-", "*", "/", "%", "^", "?",
@@ -30,6 +41,14 @@ pub(super) enum Token {
 }
 
 impl Token {
+    fn value(value: Value) -> Self {
+        Self::Literal(Literal::Value(value))
+    }
+
+    fn string(text: String) -> Self {
+        Self::value(Value::Text(text.into()))
+    }
+
     /// Whether a slash after it is a division. Otherwise it begins a regular expression.
     fn is_operand(&self) -> bool {
         match self {
@@ -43,7 +62,7 @@ impl Token {
     pub fn describe(&self) -> String {
         match self {
             Self::Word(word) => format!("`{word}`"),
-            Self::Literal(Literal::Value(Value::Text(text))) if text.len() < 30 => {
+            Self::Literal(Literal::Value(Value::Text(text))) if text.len() < MAX_QUOTED_BYTES => {
                 format!("the string {text:?}")
             }
             Self::Literal(Literal::Value(Value::Text(_))) => "a string".to_owned(),
@@ -66,273 +85,297 @@ pub(super) fn is_keyword(word: &str) -> bool {
 }
 
 /// All tokens of a query with their offsets; the last is `End`.
-pub(super) fn tokens(text: &str) -> Result<Vec<(Token, Offset)>> {
+pub(super) fn tokenize(text: &str) -> Result<Vec<(Token, QueryOffset)>> {
     if text.len() > MAX_QUERY_BYTES {
         let message = format!("{} bytes are too long, {MAX_QUERY_BYTES} are allowed", text.len());
-        return Err(Failure::new(Offset::new(0), message));
+        return Err(Failure::new(QueryOffset::new(0), message));
     }
-    let mut lexer = Lexer { text, at: 0, found: Vec::new(), patterns: 0, nested: 0 };
-    lexer.until(None)?;
+    let mut lexer =
+        Lexer { text, offset: 0, tokens: Vec::new(), pattern_count: 0, interpolation_depth: 0 };
+    lexer.read_tokens(None)?;
     lexer.push(text.len(), Token::End);
-    Ok(lexer.found)
+    Ok(lexer.tokens)
 }
 
 struct Lexer<'a> {
     text: &'a str,
-    at: usize,
-    found: Vec<(Token, Offset)>,
-    patterns: usize,
-    nested: usize,
+    offset: usize,
+    tokens: Vec<(Token, QueryOffset)>,
+    pattern_count: usize,
+    interpolation_depth: usize,
 }
 
-impl Lexer<'_> {
-    fn push(&mut self, at: usize, token: Token) {
-        self.found.push((token, Offset::new(at)));
+impl<'a> Lexer<'a> {
+    fn push(&mut self, offset: usize, token: Token) {
+        self.tokens.push((token, QueryOffset::new(offset)));
     }
 
-    fn rest(&self) -> &str {
-        &self.text[self.at..]
+    fn rest(&self) -> &'a str {
+        &self.text[self.offset..]
     }
 
-    /// Reads to the end, or past the brace that closes the `${` at `open`.
-    fn until(&mut self, open: Option<usize>) -> Result<()> {
-        let mut braces = 0;
+    /// Reads to the end of the query, or past the brace that closes the `${` at
+    /// `interpolation_start`.
+    fn read_tokens(&mut self, interpolation_start: Option<usize>) -> Result<()> {
+        let mut open_braces = 0;
         loop {
-            self.skip();
-            let at = self.at;
-            let Some(first) = self.rest().chars().next() else {
-                return match open {
-                    Some(open) => Err(Failure::new(Offset::new(open), "this `${` is not closed")),
-                    None => Ok(()),
-                };
-            };
-            let divides = self.found.last().is_some_and(|(token, _)| token.is_operand());
-            let token = match first {
-                '"' => {
-                    self.quoted()?;
-                    continue;
+            self.skip_blanks();
+            let start = self.offset;
+            let Some(first) = self.rest().chars().next() else { break };
+            if first == '"' {
+                self.read_string()?;
+                continue;
+            }
+
+            let token = self.read_token(first)?;
+            match token {
+                Token::Punct("{") => open_braces += 1,
+                Token::Punct("}") if open_braces == 0 && interpolation_start.is_some() => {
+                    return Ok(());
                 }
-                '/' if !divides => self.pattern()?,
-                '0'..='9' => self.number()?,
-                '.' if self.rest()[1..].starts_with(|c: char| c.is_ascii_digit()) => {
-                    self.number()?
-                }
-                c if c == '_' || c.is_alphabetic() => {
-                    let in_name = |c: char| c == '_' || c.is_alphanumeric();
-                    let end = self.rest().find(|c| !in_name(c)).unwrap_or(self.rest().len());
-                    let word = self.rest()[..end].into();
-                    self.at += end;
-                    Token::Word(word)
-                }
-                c => {
-                    let Some(mark) =
-                        PUNCTUATION.into_iter().find(|mark| self.rest().starts_with(mark))
-                    else {
-                        let invalid = Failure::new(Offset::new(at), format!("unexpected `{c}`"));
-                        return Err(match c {
-                            '\'' | '“' | '”' | '`' => {
-                                invalid.help("strings are written in \"…\"")
-                            }
-                            '|' => invalid.help("functions follow each other by |>"),
-                            _ => invalid,
-                        });
-                    };
-                    self.at += mark.len();
-                    match mark {
-                        "{" => braces += 1,
-                        "}" if braces == 0 && open.is_some() => return Ok(()),
-                        "}" => braces -= 1,
-                        _ => {}
-                    }
-                    Token::Punct(mark)
-                }
-            };
-            self.push(at, token);
+                Token::Punct("}") => open_braces -= 1,
+                _ => {}
+            }
+            self.push(start, token);
         }
+
+        match interpolation_start {
+            Some(start) => Err(failure(start, "this `${` is not closed")),
+            None => Ok(()),
+        }
+    }
+
+    /// Reads a token other than a string. `first` is its first character.
+    fn read_token(&mut self, first: char) -> Result<Token> {
+        let follows_operand = self.tokens.last().is_some_and(|(token, _)| token.is_operand());
+        match first {
+            '/' if !follows_operand => self.read_pattern(),
+            '0'..='9' if has_shape(self.rest(), DATE_SHAPE) => self.read_time(),
+            '0'..='9' => self.read_number_or_duration(),
+            '.' if has_shape(self.rest(), ".0") => self.read_number_or_duration(),
+            c if c == '_' || c.is_alphabetic() => {
+                let word = self.take_while(|c| c == '_' || c.is_alphanumeric());
+                Ok(Token::Word(word.into()))
+            }
+            _ => self.read_punctuation(first),
+        }
+    }
+
+    fn read_punctuation(&mut self, first: char) -> Result<Token> {
+        if let Some(mark) = PUNCTUATION.into_iter().find(|mark| self.rest().starts_with(mark)) {
+            self.offset += mark.len();
+            return Ok(Token::Punct(mark));
+        }
+        let unexpected = failure(self.offset, format!("unexpected `{first}`"));
+        Err(match first {
+            '\'' | '“' | '”' | '`' => unexpected.help("strings are written in \"…\""),
+            '|' => unexpected.help("functions follow each other by |>"),
+            _ => unexpected,
+        })
+    }
+
+    /// Consumes and returns the longest prefix whose characters all match.
+    fn take_while(&mut self, matches: impl Fn(char) -> bool) -> &'a str {
+        let rest = self.rest();
+        let len = rest.find(|c| !matches(c)).unwrap_or(rest.len());
+        self.offset += len;
+        &rest[..len]
     }
 
     /// Skips white space and comments.
-    fn skip(&mut self) {
+    fn skip_blanks(&mut self) {
         loop {
-            self.at += self.rest().len() - self.rest().trim_start().len();
+            self.take_while(char::is_whitespace);
             if !self.rest().starts_with("//") {
                 return;
             }
-            self.at += self.rest().find('\n').unwrap_or(self.rest().len());
+            self.take_while(|c| c != '\n');
         }
     }
 
-    /// A string literal. One with `${…}` becomes a concatenation.
-    fn quoted(&mut self) -> Result<()> {
-        let start = self.at;
-        self.at += 1;
-        let mut body = String::new();
-        let mut parts = 0;
+    /// Reads a string literal and pushes its tokens. One with `${…}` becomes a concatenation.
+    fn read_string(&mut self) -> Result<()> {
+        let start = self.offset;
+        self.offset += 1;
+        let mut text = String::new();
+        let mut is_interpolated = false;
         loop {
-            let at = self.at;
+            let char_start = self.offset;
             let Some(c) = self.rest().chars().next() else {
-                let invalid = Failure::new(Offset::new(start), "unterminated string");
-                return Err(invalid.help("put \" after it"));
+                return Err(failure(start, "unterminated string").help("put \" after it"));
             };
-            self.at += c.len_utf8();
+            self.offset += c.len_utf8();
             match c {
                 '"' => break,
-                '\\' => self.escape(at, &mut body)?,
+                '\\' => text.push(self.read_escape(char_start)?),
                 '$' if self.rest().starts_with('{') => {
-                    self.at += 1;
-                    let marks = if parts == 0 { &["("][..] } else { &["+"] };
-                    marks.iter().for_each(|mark| self.push(at, Token::Punct(mark)));
-                    let before = std::mem::take(&mut body);
-                    self.push(at, Token::Literal(Literal::Value(Value::Text(before.into()))));
-                    // ${x} is + string(v: (x))
-                    self.push(at, Token::Punct("+"));
-                    self.push(at, Token::Word("string".into()));
-                    self.push(at, Token::Punct("("));
-                    self.push(at, Token::Word("v".into()));
-                    self.push(at, Token::Punct(":"));
-                    self.push(at, Token::Punct("("));
-                    self.nested += 1;
-                    if self.nested > MAX_INTERPOLATION_DEPTH {
-                        let message = format!("more than {MAX_INTERPOLATION_DEPTH} nested strings");
-                        return Err(Failure::new(Offset::new(at), message));
-                    }
-                    self.until(Some(at))?;
-                    self.nested -= 1;
-                    self.push(self.at, Token::Punct(")"));
-                    self.push(self.at, Token::Punct(")"));
-                    parts += 1;
+                    self.offset += 1;
+                    self.push(char_start, Token::Punct(if is_interpolated { "+" } else { "(" }));
+                    self.push(char_start, Token::string(std::mem::take(&mut text)));
+                    self.read_interpolation(char_start)?;
+                    is_interpolated = true;
                 }
-                c => body.push(c),
+                c => text.push(c),
             }
         }
-        if parts > 0 {
+
+        if is_interpolated {
             self.push(start, Token::Punct("+"));
-        }
-        self.push(start, Token::Literal(Literal::Value(Value::Text(body.into()))));
-        if parts > 0 {
+            self.push(start, Token::string(text));
             self.push(start, Token::Punct(")"));
+        } else {
+            self.push(start, Token::string(text));
         }
         Ok(())
     }
 
-    fn escape(&mut self, at: usize, body: &mut String) -> Result<()> {
+    /// Reads the rest of the `${x}` at `start`, and pushes the tokens of `+ string(v: (x))`.
+    fn read_interpolation(&mut self, start: usize) -> Result<()> {
+        self.push(start, Token::Punct("+"));
+        self.push(start, Token::Word("string".into()));
+        self.push(start, Token::Punct("("));
+        self.push(start, Token::Word("v".into()));
+        self.push(start, Token::Punct(":"));
+        self.push(start, Token::Punct("("));
+
+        self.interpolation_depth += 1;
+        if self.interpolation_depth > MAX_INTERPOLATION_DEPTH {
+            let message = format!("more than {MAX_INTERPOLATION_DEPTH} nested strings");
+            return Err(failure(start, message));
+        }
+        self.read_tokens(Some(start))?;
+        self.interpolation_depth -= 1;
+
+        self.push(self.offset, Token::Punct(")"));
+        self.push(self.offset, Token::Punct(")"));
+        Ok(())
+    }
+
+    /// Reads what follows the backslash at `start`.
+    fn read_escape(&mut self, start: usize) -> Result<char> {
         let rest = self.rest();
-        let (c, length) = match rest.chars().next() {
+        let (character, len) = match rest.chars().next() {
             Some('n') => ('\n', 1),
             Some('r') => ('\r', 1),
             Some('t') => ('\t', 1),
             Some(c @ ('"' | '\\' | '$')) => (c, 1),
             Some('x') => match rest.get(1..3).and_then(|hex| u8::from_str_radix(hex, 16).ok()) {
-                Some(byte @ 0..0x80) => (char::from(byte), 3),
+                Some(byte) if byte.is_ascii() => (char::from(byte), 3),
                 _ => {
-                    let invalid = Failure::new(Offset::new(at), "`\\x` is not a character");
-                    return Err(
-                        invalid.help("write two hexadecimal digits up to 7f, or the character")
-                    );
+                    return Err(failure(start, "`\\x` is not a character")
+                        .help("write two hexadecimal digits up to 7f, or the character"));
                 }
             },
             _ => {
-                let invalid = Failure::new(Offset::new(at), "invalid escape sequence");
-                return Err(invalid.help("write \\\\ for a backslash"));
+                let help = "write \\\\ for a backslash";
+                return Err(failure(start, "invalid escape sequence").help(help));
             }
         };
-        body.push(c);
-        self.at += length;
-        Ok(())
+        self.offset += len;
+        Ok(character)
     }
 
-    fn pattern(&mut self) -> Result<Token> {
-        let start = Offset::new(self.at);
-        let mut escaped = false;
-        let end = self.rest()[1..].find(|c| {
-            let ends = c == '\n' || c == '/' && !escaped;
-            escaped = c == '\\' && !escaped;
-            ends
-        });
-        let Some(end) = end.filter(|end| self.rest()[1 + end..].starts_with('/')) else {
-            return Err(Failure::new(start, "unterminated regular expression")
+    /// Reads a regular expression between slashes.
+    fn read_pattern(&mut self) -> Result<Token> {
+        let start = self.offset;
+        let Some(body) = pattern_body(&self.rest()[1..]) else {
+            return Err(failure(start, "unterminated regular expression")
                 .help("put / after it; a division needs an operand before the slash"));
         };
-        self.patterns += 1;
-        if self.patterns > MAX_PATTERNS {
+        self.pattern_count += 1;
+        if self.pattern_count > MAX_PATTERNS {
             let message = format!("more than {MAX_PATTERNS} regular expressions");
-            return Err(Failure::new(start, message).help("join them: /a|b|c/"));
+            return Err(failure(start, message).help("join them: /a|b|c/"));
         }
-        let body = &self.rest()[1..1 + end];
+
         let pattern = body
             .parse()
-            .map_err(|why| Failure::new(start, format!("invalid regular expression: {why}")))?;
-        self.at += end + 2;
+            .map_err(|error| failure(start, format!("invalid regular expression: {error}")))?;
+        self.offset += body.len() + "//".len();
         Ok(Token::Literal(Literal::Pattern(pattern)))
     }
 
-    /// A number, a duration or a time.
-    fn number(&mut self) -> Result<Token> {
-        let start = Offset::new(self.at);
-        let rest = self.rest();
-        let length = date(rest);
-        if length > 0 {
-            let text = &rest[..length];
-            let whole = if length == 10 { format!("{text}T00:00:00Z") } else { text.to_owned() };
-            let time = whole.parse::<Timestamp>().ok();
-            let time = time.and_then(|time| i64::try_from(time.as_nanosecond()).ok());
-            let Some(time) = time else {
-                let invalid = Failure::new(start, format!("`{text}` is not a time"));
-                return Err(invalid.help("write 2026-05-01T12:00:00Z"));
-            };
-            self.at += length;
-            return Ok(Token::Literal(Literal::Value(Value::Time(time))));
+    /// Reads `2026-05-01`, which means midnight in UTC, or `2026-05-01T12:00:00.5Z`.
+    fn read_time(&mut self) -> Result<Token> {
+        let start = self.offset;
+        self.offset += DATE_SHAPE.len();
+        let has_time_of_day = has_shape(self.rest(), TIME_OF_DAY_SHAPE);
+        if has_time_of_day {
+            self.offset += TIME_OF_DAY_SHAPE.len();
+            if has_shape(self.rest(), ".0") {
+                self.offset += 1;
+                self.take_while(|c| c.is_ascii_digit());
+            }
+            if let Some(zone) = ZONE_SHAPES.iter().find(|zone| has_shape(self.rest(), zone)) {
+                self.offset += zone.len();
+            }
         }
-        let digits = |text: &str| text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-        let whole = digits(rest);
-        if rest[whole..].starts_with('.') {
-            let length = whole + 1 + digits(&rest[whole + 1..]);
-            let value = rest[..length].parse().unwrap_or(f64::NAN);
-            self.at += length;
-            return Ok(Token::Literal(Literal::Value(Value::Float(value))));
+
+        let text = &self.text[start..self.offset];
+        let time = if has_time_of_day {
+            parse_time(text)
+        } else {
+            parse_time(&format!("{text}T00:00:00Z"))
+        };
+        let Some(time) = time else {
+            let message = format!("`{text}` is not a time");
+            return Err(failure(start, message).help("write 2026-05-01T12:00:00Z"));
+        };
+        Ok(Token::value(Value::Time(time)))
+    }
+
+    /// Reads a float, a duration or an integer, depending on what follows the first digits.
+    fn read_number_or_duration(&mut self) -> Result<Token> {
+        let start = self.offset;
+        let digits = self.take_while(|c| c.is_ascii_digit());
+
+        if self.rest().starts_with('.') {
+            self.offset += 1;
+            self.take_while(|c| c.is_ascii_digit());
+            let float = self.text[start..self.offset].parse().unwrap_or(f64::NAN);
+            return Ok(Token::value(Value::Float(float)));
         }
-        if rest[whole..].starts_with(|c: char| c.is_alphabetic()) {
-            let length = rest.find(|c: char| !c.is_alphanumeric()).unwrap_or(rest.len());
-            let Some(duration) = Duration::parse(&rest[..length]) else {
-                let invalid = format!("`{}` is not a duration", &rest[..length]);
+
+        if self.rest().starts_with(char::is_alphabetic) {
+            self.take_while(char::is_alphanumeric);
+            let text = &self.text[start..self.offset];
+            let Some(duration) = Duration::parse(text) else {
                 let help = "the units are ns, us, ms, s, m, h, d, w, mo and y, such as 1h30m";
-                return Err(Failure::new(start, invalid).help(help));
+                return Err(failure(start, format!("`{text}` is not a duration")).help(help));
             };
-            self.at += length;
             return Ok(Token::Literal(Literal::Duration(duration)));
         }
-        let Ok(value) = rest[..whole].parse() else {
-            let message = format!("`{}` is too large", &rest[..whole]);
-            return Err(Failure::new(start, message).help("write it with a decimal point: 1.0"));
+
+        let Ok(integer) = digits.parse() else {
+            let message = format!("`{digits}` is too large");
+            return Err(failure(start, message).help("write it with a decimal point: 1.0"));
         };
-        self.at += whole;
-        Ok(Token::Literal(Literal::Value(Value::Integer(value))))
+        Ok(Token::value(Value::Integer(integer)))
     }
 }
 
-/// The length of a leading time literal: `2026-05-01`, perhaps with `T12:00:00.5Z`. 0 if there is none.
-fn date(text: &str) -> usize {
-    let like = |text: &[u8], shape: &[u8]| {
-        text.len() >= shape.len()
-            && text.iter().zip(shape).all(|(byte, shape)| match shape {
-                b'0' => byte.is_ascii_digit(),
-                shape => byte == shape,
-            })
-    };
-    let bytes = text.as_bytes();
-    if !like(bytes, b"0000-00-00") {
-        return 0;
+/// Returns the text before the first unescaped slash, which must be in the same line.
+fn pattern_body(text: &str) -> Option<&str> {
+    let mut is_escaped = false;
+    for (offset, c) in text.char_indices() {
+        match c {
+            '\n' => return None,
+            '/' if !is_escaped => return Some(&text[..offset]),
+            _ => is_escaped = c == '\\' && !is_escaped,
+        }
     }
-    if !like(&bytes[10..], b"T00:00:00") {
-        return 10;
-    }
-    let mut end = 19;
-    if like(&bytes[end..], b".0") {
-        end += 1 + bytes[end + 1..].iter().take_while(|byte| byte.is_ascii_digit()).count();
-    }
-    match &bytes[end..] {
-        [b'Z', ..] => end + 1,
-        zone if like(zone, b"+00:00") || like(zone, b"-00:00") => end + 6,
-        _ => end,
-    }
+    None
+}
+
+/// Whether `text` begins like `shape`, in which `0` stands for any digit.
+fn has_shape(text: &str, shape: &str) -> bool {
+    text.len() >= shape.len()
+        && text.bytes().zip(shape.bytes()).all(|(byte, expected)| match expected {
+            b'0' => byte.is_ascii_digit(),
+            _ => byte == expected,
+        })
+}
+
+fn failure(offset: usize, message: impl Into<String>) -> Failure {
+    Failure::new(QueryOffset::new(offset), message)
 }

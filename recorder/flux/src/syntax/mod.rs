@@ -1,4 +1,7 @@
-//! The abstract syntax tree (AST), before any semantic check.
+//! The abstract syntax tree of a Flux query, before any semantic check.
+//!
+//! `lexer` and `parser` build it from the query's text, and `externs` from the variables that a
+//! client sends as JSON.
 
 mod externs;
 mod lexer;
@@ -9,14 +12,14 @@ use std::sync::Arc;
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::{Op, Pattern};
 
-use crate::error::{Failure, Offset, Result};
+use crate::error::{Failure, QueryOffset, Result};
 use crate::time::Duration;
 
 pub(crate) use externs::parse_extern;
 pub(crate) use parser::parse;
 
-/// Of an expression tree.
-const MAX_HEIGHT: u8 = 60;
+/// Expressions are traversed recursively, so a taller tree could overflow the stack.
+const MAX_EXPR_HEIGHT: u8 = 60;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Statement {
@@ -29,25 +32,27 @@ pub(crate) enum Statement {
     Assign(Arc<str>, Expr),
     /// `option location = value`
     Location(Expr),
-    /// `option package.name = value`, which is ignored.
-    Setting,
+    /// `package name` or `option package.name = value`, which have no effect.
+    Ignored,
     Expression(Expr),
     Return(Expr),
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Expr {
-    pub at: Offset,
-    pub kind: Kind,
+    pub position: QueryOffset,
+    pub kind: ExprKind,
+    /// The number of levels in this tree, including its root.
     height: u8,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Kind {
+pub(crate) enum ExprKind {
     Name(Arc<str>),
     Literal(Literal),
     /// `a.b` and `a["b"]`
     Member(Box<Expr>, Arc<str>),
+    /// A function and its arguments, which are all named.
     Call(Box<Expr>, Vec<(Arc<str>, Expr)>),
     /// An input and the calls that it is piped through.
     Pipe(Box<Expr>, Vec<Expr>),
@@ -56,14 +61,15 @@ pub(crate) enum Kind {
     Exists(Box<Expr>),
     Binary(Op, Box<Expr>, Box<Expr>),
     /// `a and b and …`
-    All(Vec<Expr>),
+    And(Vec<Expr>),
     /// `a or b or …`
-    Any(Vec<Expr>),
+    Or(Vec<Expr>),
+    /// The condition, the `then` branch and the `else` branch.
     If(Box<[Expr; 3]>),
     Array(Vec<Expr>),
-    /// `{with with name: value}`
+    /// `{name: value}` or `{base with name: value}`
     Record {
-        with: Option<Box<Expr>>,
+        base: Option<Box<Expr>>,
         members: Vec<(Arc<str>, Expr)>,
     },
     Function(Arc<Function>),
@@ -79,7 +85,7 @@ pub(crate) enum Literal {
 #[derive(Debug)]
 pub(crate) struct Function {
     pub parameters: Vec<Parameter>,
-    /// It ends with a `return`.
+    /// The last statement is always a `return`.
     pub body: Vec<Statement>,
 }
 
@@ -87,49 +93,62 @@ pub(crate) struct Function {
 pub(crate) struct Parameter {
     pub name: Arc<str>,
     pub default: Option<Expr>,
-    /// `=<-`: receives the input from `|>`.
-    pub piped: bool,
+    /// Whether it is declared as `name=<-`, and so receives the input from `|>`.
+    pub is_piped: bool,
 }
 
 impl Expr {
     /// Rejects a tree that is too deep to traverse recursively.
-    pub fn new(at: Offset, kind: Kind) -> Result<Self> {
-        let height = 1 + match &kind {
-            Kind::Name(_) | Kind::Literal(_) => 0,
-            Kind::Member(inner, _)
-            | Kind::Negate(inner)
-            | Kind::Not(inner)
-            | Kind::Exists(inner) => inner.height,
-            Kind::Call(function, arguments) => function.height.max(members(arguments)),
-            Kind::Pipe(first, calls) => first.height.max(tallest(calls)),
-            Kind::Binary(_, left, right) => left.height.max(right.height),
-            Kind::All(parts) | Kind::Any(parts) | Kind::Array(parts) => tallest(parts),
-            Kind::If(parts) => tallest(&parts[..]),
-            Kind::Record { members, .. } => self::members(members),
-            Kind::Function(function) => {
-                let body = function.body.iter().map(|statement| match statement {
-                    Statement::Assign(_, value)
-                    | Statement::Expression(value)
-                    | Statement::Location(value)
-                    | Statement::Return(value) => value.height,
-                    Statement::Import { .. } | Statement::Setting => 0,
-                });
-                let defaults = function.parameters.iter().filter_map(|p| p.default.as_ref());
-                body.chain(defaults.map(|default| default.height)).max().unwrap_or(0)
-            }
-        };
-        if height > MAX_HEIGHT {
-            let message = format!("more than {MAX_HEIGHT} nested expressions");
-            return Err(Failure::new(at, message).help("give parts of it names: part = …"));
+    pub fn new(position: QueryOffset, kind: ExprKind) -> Result<Self> {
+        let height = 1 + kind.tallest_child();
+        if height > MAX_EXPR_HEIGHT {
+            let message = format!("more than {MAX_EXPR_HEIGHT} nested expressions");
+            return Err(Failure::new(position, message).help("give parts of it names: part = …"));
         }
-        Ok(Self { at, kind, height })
+        Ok(Self { position, kind, height })
     }
 }
 
-fn tallest(parts: &[Expr]) -> u8 {
-    parts.iter().map(|part| part.height).max().unwrap_or(0)
+impl ExprKind {
+    fn tallest_child(&self) -> u8 {
+        match self {
+            Self::Name(_) | Self::Literal(_) => 0,
+            Self::Member(inner, _)
+            | Self::Negate(inner)
+            | Self::Not(inner)
+            | Self::Exists(inner) => inner.height,
+            Self::Call(function, arguments) => function.height.max(tallest_member(arguments)),
+            Self::Pipe(input, calls) => input.height.max(tallest(calls)),
+            Self::Binary(_, left, right) => left.height.max(right.height),
+            Self::And(parts) | Self::Or(parts) | Self::Array(parts) => tallest(parts),
+            Self::If(parts) => tallest(parts.iter()),
+            // The base of a record is only ever a name.
+            Self::Record { members, .. } => tallest_member(members),
+            Self::Function(function) => {
+                let body = function.body.iter().filter_map(Statement::expr);
+                let defaults = function.parameters.iter().flat_map(|parameter| &parameter.default);
+                tallest(body.chain(defaults))
+            }
+        }
+    }
 }
 
-fn members(members: &[(Arc<str>, Expr)]) -> u8 {
-    members.iter().map(|(_, value)| value.height).max().unwrap_or(0)
+impl Statement {
+    fn expr(&self) -> Option<&Expr> {
+        match self {
+            Self::Assign(_, expr)
+            | Self::Expression(expr)
+            | Self::Location(expr)
+            | Self::Return(expr) => Some(expr),
+            Self::Import { .. } | Self::Ignored => None,
+        }
+    }
+}
+
+fn tallest<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> u8 {
+    exprs.into_iter().map(|expr| expr.height).max().unwrap_or(0)
+}
+
+fn tallest_member(members: &[(Arc<str>, Expr)]) -> u8 {
+    tallest(members.iter().map(|(_, value)| value))
 }

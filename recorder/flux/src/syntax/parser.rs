@@ -1,21 +1,27 @@
-//! A recursive-descent parser.
+//! A recursive-descent parser from the tokens of a Flux query to its syntax tree.
+//!
+//! Each rule of the grammar is a method. From the loosest binding to the tightest, expressions are:
+//! `if`, `or`, `and`, `not` and `exists`, the binary operators, `|>`, signs, calls and members, and
+//! primary expressions.
 
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::Op;
 
-use super::lexer::{Token, is_keyword, tokens};
-use super::{Expr, Function, Kind, Literal, Parameter, Statement};
-use crate::error::{Failure, Offset, Result};
+use super::lexer::{Token, is_keyword, tokenize};
+use super::{Expr, ExprKind, Function, Literal, Parameter, Statement};
+use crate::error::{Failure, QueryOffset, Result};
 
-/// Of nested brackets.
-const MAX_DEPTH: usize = 50;
-/// Variables and parameters in a query: their lookup is linear.
+/// The parser recurses for each bracket, prefix operator and `if`, so deeper nesting could overflow
+/// the stack.
+const MAX_NESTING: usize = 50;
+/// The limit on statements and parameters. Each can define a name, and names are looked up by
+/// linear search.
 const MAX_NAMES: usize = 1000;
 
 /// Operators by precedence, lowest first. All are left-associative.
-const LEVELS: [&[(&str, Op)]; 3] = [
+const PRECEDENCE_LEVELS: [&[(&str, Op)]; 3] = [
     &[
         ("==", Op::Equal),
         ("!=", Op::NotEqual),
@@ -32,23 +38,25 @@ const LEVELS: [&[(&str, Op)]; 3] = [
 
 /// Parses all statements of a query.
 pub(crate) fn parse(text: &str) -> Result<Vec<Statement>> {
-    let mut parser = Parser { tokens: tokens(text)?, next: 0, depth: 0, names: 0 };
+    let mut parser = Parser { tokens: tokenize(text)?, next: 0, depth: 0, name_count: 0 };
     parser.statements(false)
 }
 
 struct Parser {
-    tokens: Vec<(Token, Offset)>,
+    /// The last token is always `End`.
+    tokens: Vec<(Token, QueryOffset)>,
+    /// The index of the next token.
     next: usize,
     depth: usize,
-    names: usize,
+    name_count: usize,
 }
 
 impl Parser {
-    fn token(&self) -> &Token {
+    fn peek(&self) -> &Token {
         &self.tokens[self.next].0
     }
 
-    fn at(&self) -> Offset {
+    fn position(&self) -> QueryOffset {
         self.tokens[self.next].1
     }
 
@@ -57,21 +65,23 @@ impl Parser {
         self.next = (self.next + 1).min(self.tokens.len() - 1);
     }
 
-    /// Looks ahead: whether the token this far after the next one is the given punctuation or keyword.
-    fn comes(&self, behind: usize, wanted: &str) -> bool {
-        match self.tokens.get(self.next + behind) {
+    /// Looks ahead: whether the token this far after the next one is the given punctuation or
+    /// keyword.
+    fn is_ahead(&self, distance: usize, wanted: &str) -> bool {
+        match self.tokens.get(self.next + distance) {
             Some((Token::Punct(mark), _)) => *mark == wanted,
             Some((Token::Word(word), _)) => &**word == wanted,
             _ => false,
         }
     }
 
-    fn is(&self, wanted: &str) -> bool {
-        self.comes(0, wanted)
+    fn is_next(&self, wanted: &str) -> bool {
+        self.is_ahead(0, wanted)
     }
 
+    /// Consumes the next token if it is this punctuation or keyword.
     fn accept(&mut self, wanted: &str) -> bool {
-        let found = self.is(wanted);
+        let found = self.is_next(wanted);
         if found {
             self.advance();
         }
@@ -79,15 +89,16 @@ impl Parser {
     }
 
     fn expected(&self, what: &str) -> Failure {
-        Failure::new(self.at(), format!("expected {what}, found {}", self.token().describe()))
+        Failure::new(self.position(), format!("expected {what}, found {}", self.peek().describe()))
     }
 
     fn expect(&mut self, wanted: &str) -> Result<()> {
         if self.accept(wanted) { Ok(()) } else { Err(self.expected(&format!("`{wanted}`"))) }
     }
 
-    fn word(&mut self, what: &str) -> Result<Arc<str>> {
-        match self.token() {
+    /// Reads a word that is no keyword. `what` describes it in the error.
+    fn identifier(&mut self, what: &str) -> Result<Arc<str>> {
+        match self.peek() {
             Token::Word(word) if !is_keyword(word) => {
                 let word = word.clone();
                 self.advance();
@@ -98,34 +109,38 @@ impl Parser {
     }
 
     /// An identifier, or a quoted one.
-    fn key(&mut self) -> Result<Arc<str>> {
-        match self.token() {
-            Token::Literal(Literal::Value(Value::Text(text))) => {
-                let text = text.clone();
-                self.advance();
-                Ok(text)
-            }
-            _ => self.word("a name"),
+    fn member_name(&mut self) -> Result<Arc<str>> {
+        match self.accept_string() {
+            Some(name) => Ok(name),
+            None => self.identifier("a name"),
         }
     }
 
-    fn one_more_name(&mut self) -> Result<()> {
-        self.names += 1;
-        if self.names > MAX_NAMES {
+    /// Consumes the next token if it is a string.
+    fn accept_string(&mut self) -> Option<Arc<str>> {
+        let Token::Literal(Literal::Value(Value::Text(text))) = self.peek() else { return None };
+        let text = text.clone();
+        self.advance();
+        Some(text)
+    }
+
+    fn count_name(&mut self) -> Result<()> {
+        self.name_count += 1;
+        if self.name_count > MAX_NAMES {
             let message = format!("more than {MAX_NAMES} statements and parameters");
-            return Err(Failure::new(self.at(), message));
+            return Err(Failure::new(self.position(), message));
         }
         Ok(())
     }
 
     /// Parses with the nesting depth increased by one.
-    fn deeper<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        if self.depth == MAX_DEPTH {
-            let message = format!("more than {MAX_DEPTH} nested brackets");
-            return Err(Failure::new(self.at(), message));
+    fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        if self.depth == MAX_NESTING {
+            let message = format!("more than {MAX_NESTING} nested brackets");
+            return Err(Failure::new(self.position(), message));
         }
         self.depth += 1;
-        let result = read(self);
+        let result = parse(self);
         self.depth -= 1;
         result
     }
@@ -134,11 +149,11 @@ impl Parser {
     fn statements(&mut self, in_function: bool) -> Result<Vec<Statement>> {
         let mut statements = Vec::new();
         loop {
-            let is_over = matches!(self.token(), Token::End) || in_function && self.is("}");
+            let is_over = matches!(self.peek(), Token::End) || (in_function && self.is_next("}"));
             if is_over {
                 return Ok(statements);
             }
-            self.one_more_name()?;
+            self.count_name()?;
             statements.push(self.statement(in_function)?);
         }
     }
@@ -148,26 +163,17 @@ impl Parser {
             return Ok(Statement::Return(self.expression()?));
         }
         if !in_function && self.accept("package") {
-            self.word("a name")?;
-            return Ok(Statement::Setting);
+            self.identifier("a name")?;
+            return Ok(Statement::Ignored);
         }
         if !in_function && self.accept("import") {
-            let alias = match self.token() {
-                Token::Word(_) => Some(self.word("a name")?),
-                _ => None,
-            };
-            let Token::Literal(Literal::Value(Value::Text(path))) = self.token() else {
-                return Err(self.expected("the path of a package in quotes"));
-            };
-            let path = path.clone();
-            self.advance();
-            let last = path.rsplit('/').next().unwrap_or_default().into();
-            return Ok(Statement::Import { path, name: alias.unwrap_or(last) });
+            return self.import();
         }
+
         let is_option = !in_function && self.accept("option");
-        let is_name = matches!(self.token(), Token::Word(word) if !is_keyword(word));
-        if is_name && self.comes(1, "=") {
-            let name = self.word("a name")?;
+        let is_name = matches!(self.peek(), Token::Word(word) if !is_keyword(word));
+        if is_name && self.is_ahead(1, "=") {
+            let name = self.identifier("a name")?;
             self.advance();
             let value = self.expression()?;
             let is_location = is_option && *name == *"location";
@@ -177,74 +183,95 @@ impl Parser {
                 Statement::Assign(name, value)
             });
         }
+
+        // The options of packages are only checked for their syntax.
         if is_option {
-            self.word("a name")?;
+            self.identifier("a name")?;
             self.expect(".")?;
-            self.word("a name")?;
+            self.identifier("a name")?;
             self.expect("=")?;
             self.expression()?;
-            return Ok(Statement::Setting);
+            return Ok(Statement::Ignored);
         }
         self.expression().map(Statement::Expression)
     }
 
+    /// Parses what follows `import`. Without an alias, a package is named by the end of its path.
+    fn import(&mut self) -> Result<Statement> {
+        let alias = match self.peek() {
+            Token::Word(_) => Some(self.identifier("a name")?),
+            _ => None,
+        };
+        let Some(path) = self.accept_string() else {
+            return Err(self.expected("the path of a package in quotes"));
+        };
+        let name = alias.unwrap_or_else(|| path.rsplit('/').next().unwrap_or_default().into());
+        Ok(Statement::Import { path, name })
+    }
+
     fn expression(&mut self) -> Result<Expr> {
-        let at = self.at();
+        let position = self.position();
         if !self.accept("if") {
-            return self
-                .joined("or", Kind::Any, |parser| parser.joined("and", Kind::All, Self::logical));
+            return self.joined("or", ExprKind::Or, Self::conjunction);
         }
-        self.deeper(|parser| {
+        self.nested(|parser| {
             let test = parser.expression()?;
             parser.expect("then")?;
             let then = parser.expression()?;
             parser.expect("else")?;
-            let other = parser.expression()?;
-            Expr::new(at, Kind::If(Box::new([test, then, other])))
+            let otherwise = parser.expression()?;
+            Expr::new(position, ExprKind::If(Box::new([test, then, otherwise])))
         })
+    }
+
+    fn conjunction(&mut self) -> Result<Expr> {
+        self.joined("and", ExprKind::And, Self::logical_prefix)
     }
 
     /// Operands separated by a keyword.
     fn joined(
         &mut self,
-        by: &str,
-        kind: fn(Vec<Expr>) -> Kind,
-        read: impl Fn(&mut Self) -> Result<Expr>,
+        keyword: &str,
+        kind: fn(Vec<Expr>) -> ExprKind,
+        parse: impl Fn(&mut Self) -> Result<Expr>,
     ) -> Result<Expr> {
-        let at = self.at();
-        let first = read(self)?;
-        if !self.is(by) {
+        let position = self.position();
+        let first = parse(self)?;
+        if !self.is_next(keyword) {
             return Ok(first);
         }
         let mut parts = vec![first];
-        while self.accept(by) {
-            parts.push(read(self)?);
+        while self.accept(keyword) {
+            parts.push(parse(self)?);
         }
-        Expr::new(at, kind(parts))
+        Expr::new(position, kind(parts))
     }
 
-    fn logical(&mut self) -> Result<Expr> {
-        let at = self.at();
-        let kind = match () {
-            () if self.accept("not") => Kind::Not,
-            () if self.accept("exists") => Kind::Exists,
-            () => return self.binary(0),
+    fn logical_prefix(&mut self) -> Result<Expr> {
+        let position = self.position();
+        let kind = if self.accept("not") {
+            ExprKind::Not
+        } else if self.accept("exists") {
+            ExprKind::Exists
+        } else {
+            return self.binary(0);
         };
-        let inner = self.deeper(Self::logical)?;
-        Expr::new(at, kind(Box::new(inner)))
+        let inner = self.nested(Self::logical_prefix)?;
+        Expr::new(position, kind(Box::new(inner)))
     }
 
+    /// Parses the operators of one of the [`PRECEDENCE_LEVELS`].
     fn binary(&mut self, level: usize) -> Result<Expr> {
-        let Some(operators) = LEVELS.get(level) else { return self.pipe() };
+        let Some(operators) = PRECEDENCE_LEVELS.get(level) else { return self.pipe() };
         let mut left = self.binary(level + 1)?;
         loop {
-            let at = self.at();
-            let Some((_, op)) = operators.iter().find(|(mark, _)| self.is(mark)) else {
+            let position = self.position();
+            let Some((_, op)) = operators.iter().find(|(mark, _)| self.is_next(mark)) else {
                 return Ok(left);
             };
             self.advance();
             let right = self.binary(level + 1)?;
-            left = Expr::new(at, Kind::Binary(*op, Box::new(left), Box::new(right)))?;
+            left = Expr::new(position, ExprKind::Binary(*op, Box::new(left), Box::new(right)))?;
         }
     }
 
@@ -252,116 +279,124 @@ impl Parser {
         let first = self.unary()?;
         let mut calls = Vec::new();
         while self.accept("|>") {
-            let at = self.at();
+            let position = self.position();
             let call = self.unary()?;
-            if !matches!(call.kind, Kind::Call(..)) {
-                let invalid = Failure::new(at, "`|>` must be followed by a function call");
-                return Err(invalid.help("write |> mean()"));
+            if !matches!(call.kind, ExprKind::Call(..)) {
+                let failure = Failure::new(position, "`|>` must be followed by a function call");
+                return Err(failure.help("write |> mean()"));
             }
             calls.push(call);
         }
         if calls.is_empty() {
             return Ok(first);
         }
-        Expr::new(first.at, Kind::Pipe(Box::new(first), calls))
+        Expr::new(first.position, ExprKind::Pipe(Box::new(first), calls))
     }
 
+    /// Parses signs, then a primary expression with any calls and member accesses after it.
     fn unary(&mut self) -> Result<Expr> {
-        let at = self.at();
+        let position = self.position();
         if self.accept("-") {
-            let inner = self.deeper(Self::unary)?;
-            return Expr::new(at, Kind::Negate(Box::new(inner)));
+            let inner = self.nested(Self::unary)?;
+            return Expr::new(position, ExprKind::Negate(Box::new(inner)));
         }
         if self.accept("+") {
-            return self.deeper(Self::unary);
+            return self.nested(Self::unary);
         }
+
         let mut expr = self.primary()?;
         loop {
-            let at = self.at();
+            let mut position = self.position();
             let kind = if self.accept("(") {
-                let arguments = self.deeper(|parser| parser.members(")"))?;
-                // An error about a call names the function.
-                let name = expr.at;
-                expr = Expr::new(name, Kind::Call(Box::new(expr), arguments))?;
-                continue;
+                let arguments = self.nested(|parser| parser.members(")"))?;
+                // An error about a call points at the function, not at the bracket.
+                position = expr.position;
+                ExprKind::Call(Box::new(expr), arguments)
             } else if self.accept(".") {
-                Kind::Member(Box::new(expr), self.word("a name")?)
+                ExprKind::Member(Box::new(expr), self.identifier("a name")?)
             } else if self.accept("[") {
-                let Token::Literal(Literal::Value(Value::Text(_))) = self.token() else {
+                let Some(name) = self.accept_string() else {
                     return Err(self.expected("the name of a column in quotes"));
                 };
-                let name = self.key()?;
                 self.expect("]")?;
-                Kind::Member(Box::new(expr), name)
+                ExprKind::Member(Box::new(expr), name)
             } else {
                 return Ok(expr);
             };
-            expr = Expr::new(at, kind)?;
+            expr = Expr::new(position, kind)?;
         }
     }
 
     fn primary(&mut self) -> Result<Expr> {
-        let at = self.at();
-        if let Token::Literal(literal) = self.token() {
+        let position = self.position();
+        if let Token::Literal(literal) = self.peek() {
             let literal = literal.clone();
             self.advance();
-            return Expr::new(at, Kind::Literal(literal));
+            return Expr::new(position, ExprKind::Literal(literal));
         }
-        if self.is("(") {
-            return self.deeper(|parser| match parser.begins_function() {
-                true => parser.function(),
-                false => {
-                    parser.advance();
-                    let inner = parser.expression()?;
-                    parser.expect(")")?;
-                    Ok(inner)
-                }
-            });
+        if self.is_next("(") {
+            return self.nested(Self::function_or_group);
         }
         if self.accept("[") {
-            return self.deeper(|parser| {
-                let mut items = Vec::new();
-                while !parser.accept("]") {
-                    items.push(parser.expression()?);
-                    if !parser.accept(",") {
-                        parser.expect("]")?;
-                        break;
-                    }
-                }
-                Expr::new(at, Kind::Array(items))
-            });
+            return self.nested(|parser| parser.array(position));
         }
         if self.accept("{") {
-            return self.deeper(|parser| {
-                let with = match parser.comes(1, "with") {
-                    true => {
-                        let at = parser.at();
-                        let name = parser.word("a name")?;
-                        parser.advance();
-                        Some(Box::new(Expr::new(at, Kind::Name(name))?))
-                    }
-                    false => None,
-                };
-                let members = parser.members("}")?;
-                Expr::new(at, Kind::Record { with, members })
-            });
+            return self.nested(|parser| parser.record(position));
         }
-        let name = self.word("a value")?;
-        Expr::new(at, Kind::Name(name))
+        let name = self.identifier("a value")?;
+        Expr::new(position, ExprKind::Name(name))
+    }
+
+    /// Parses a function or an expression in parentheses, which both begin with `(`.
+    fn function_or_group(&mut self) -> Result<Expr> {
+        if self.begins_function() {
+            return self.function();
+        }
+        self.expect("(")?;
+        let inner = self.expression()?;
+        self.expect(")")?;
+        Ok(inner)
+    }
+
+    /// Parses what follows the `[` at `position`.
+    fn array(&mut self, position: QueryOffset) -> Result<Expr> {
+        let mut items = Vec::new();
+        while !self.accept("]") {
+            items.push(self.expression()?);
+            if !self.accept(",") {
+                self.expect("]")?;
+                break;
+            }
+        }
+        Expr::new(position, ExprKind::Array(items))
+    }
+
+    /// Parses what follows the `{` at `position`.
+    fn record(&mut self, position: QueryOffset) -> Result<Expr> {
+        let mut base = None;
+        if self.is_ahead(1, "with") {
+            let base_position = self.position();
+            let name = self.identifier("a name")?;
+            self.advance();
+            base = Some(Box::new(Expr::new(base_position, ExprKind::Name(name))?));
+        }
+        let members = self.members("}")?;
+        Expr::new(position, ExprKind::Record { base, members })
     }
 
     /// `name: value, …` up to the closing bracket. A name alone is short for `name: name`.
     fn members(&mut self, end: &str) -> Result<Vec<(Arc<str>, Expr)>> {
         let mut members: Vec<(Arc<str>, Expr)> = Vec::new();
         while !self.accept(end) {
-            let at = self.at();
-            let name = self.key()?;
-            if members.iter().any(|(known, _)| *known == name) {
-                return Err(Failure::new(at, format!("`{name}` is given twice")));
+            let position = self.position();
+            let name = self.member_name()?;
+            if members.iter().any(|(earlier, _)| *earlier == name) {
+                return Err(Failure::new(position, format!("`{name}` is given twice")));
             }
-            let value = match self.accept(":") {
-                true => self.expression()?,
-                false => Expr::new(at, Kind::Name(name.clone()))?,
+            let value = if self.accept(":") {
+                self.expression()?
+            } else {
+                Expr::new(position, ExprKind::Name(name.clone()))?
             };
             members.push((name, value));
             if !self.accept(",") {
@@ -374,53 +409,60 @@ impl Parser {
 
     /// Whether `=>` follows the bracket that closes the next one.
     fn begins_function(&self) -> bool {
-        let mut open = 0;
-        for (at, (token, _)) in self.tokens[self.next..].iter().enumerate() {
+        let mut open_brackets = 0;
+        for (distance, (token, _)) in self.tokens[self.next..].iter().enumerate() {
             match token {
-                Token::Punct("(") => open += 1,
-                Token::Punct(")") => open -= 1,
+                Token::Punct("(") => open_brackets += 1,
+                Token::Punct(")") => open_brackets -= 1,
                 _ => {}
             }
-            if open == 0 {
-                return self.comes(at + 1, "=>");
+            if open_brackets == 0 {
+                return self.is_ahead(distance + 1, "=>");
             }
         }
         false
     }
 
+    /// Parses `name`, `name=default` or `name=<-`.
+    fn parameter(&mut self) -> Result<Parameter> {
+        self.count_name()?;
+        let name = self.identifier("the name of a parameter")?;
+        let mut parameter = Parameter { name, default: None, is_piped: false };
+        if self.accept("=") {
+            if self.accept("<-") {
+                parameter.is_piped = true;
+            } else {
+                parameter.default = Some(self.expression()?);
+            }
+        }
+        Ok(parameter)
+    }
+
+    /// Parses `(parameters) => expression` or `(parameters) => { statements }`.
     fn function(&mut self) -> Result<Expr> {
-        let at = self.at();
+        let position = self.position();
         self.expect("(")?;
         let mut parameters = Vec::new();
         while !self.accept(")") {
-            self.one_more_name()?;
-            let name = self.word("the name of a parameter")?;
-            let (mut default, mut piped) = (None, false);
-            if self.accept("=") {
-                piped = self.accept("<-");
-                if !piped {
-                    default = Some(self.expression()?);
-                }
-            }
-            parameters.push(Parameter { name, default, piped });
+            parameters.push(self.parameter()?);
             if !self.accept(",") {
                 self.expect(")")?;
                 break;
             }
         }
+
         self.expect("=>")?;
-        let body = match self.accept("{") {
-            true => {
-                let body = self.statements(true)?;
-                self.expect("}")?;
-                body
-            }
-            false => vec![Statement::Return(self.expression()?)],
+        let body = if self.accept("{") {
+            let body = self.statements(true)?;
+            self.expect("}")?;
+            body
+        } else {
+            vec![Statement::Return(self.expression()?)]
         };
         if !matches!(body.last(), Some(Statement::Return(_))) {
-            let invalid = Failure::new(at, "this function returns nothing");
-            return Err(invalid.help("end it with return …"));
+            let failure = Failure::new(position, "this function returns nothing");
+            return Err(failure.help("end it with return …"));
         }
-        Expr::new(at, Kind::Function(Arc::new(Function { parameters, body })))
+        Expr::new(position, ExprKind::Function(Arc::new(Function { parameters, body })))
     }
 }

@@ -1,4 +1,9 @@
-//! Transformations of tables in memory, applied one after the other.
+//! The steps of a Flux pipeline, and their execution on tables in memory.
+//!
+//! The evaluator turns each call after `|>` into a [`Step`]. Those that InfluxQL cannot compute
+//! while reading are run here, each from a list of tables to a new one. A table's *group key* is
+//! the set of constant columns that identifies it; after a step that changes keys, tables with
+//! equal keys are merged.
 
 mod aggregate;
 mod columns;
@@ -13,32 +18,38 @@ use std::sync::Arc;
 
 use tidewire_influxql::Value;
 
-use crate::error::{Offset, Result};
+use crate::error::{QueryOffset, Result};
 use crate::formula::Formula;
-use crate::table::{Limits, Table, merge};
-use crate::time::Windows;
+use crate::merge::merge;
+use crate::table::{Table, TableLimits};
+use crate::time::{TimeRange, Windows};
 
 pub(crate) use aggregate::Aggregator;
+pub(crate) use pivot::Pivot;
 pub(crate) use row::filter;
 pub(crate) use selector::Selector;
+
+/// In the formula of a callback `(column) => …`, this column stands for the name that it gets.
+pub(crate) const NAME_PLACEHOLDER: &str = "column";
 
 /// A function with its arguments, and the offset of its call.
 #[derive(Debug)]
 pub(crate) struct Step {
-    pub at: Offset,
-    pub what: Transform,
+    pub position: QueryOffset,
+    pub transform: Transform,
 }
 
+/// Most variants are the Flux function of the same name. A bare `Arc<str>` names a column.
 #[derive(Debug)]
 pub(crate) enum Transform {
     Filter(Formula),
     Map(MapRecord),
-    /// `empty`: also windows without rows.
+    /// Splits tables by time. With `create_empty`, a window without rows gives a table, too.
     Window {
         windows: Windows,
-        empty: bool,
+        create_empty: bool,
     },
-    AggregateWindow(Aggregate),
+    AggregateWindow(WindowAggregate),
     /// Reduces a column to one value.
     Aggregator(Aggregator, Arc<str>),
     /// Selects one row.
@@ -56,6 +67,7 @@ pub(crate) enum Transform {
         columns: Vec<Arc<str>>,
         descending: bool,
     },
+    /// Groups by `columns`, or with `except` by all others.
     Group {
         columns: Vec<Arc<str>>,
         except: bool,
@@ -71,25 +83,21 @@ pub(crate) enum Transform {
         column: Arc<str>,
         value: Arc<str>,
     },
-    /// The names of the group key, in this column.
+    /// Lists the names of the group key's columns in this column.
     Keys(Arc<str>),
-    Pivot {
-        rows: Vec<Arc<str>>,
-        columns: Vec<Arc<str>>,
-        value: Arc<str>,
-    },
-    /// Without a value, the previous one is used.
+    Pivot(Pivot),
+    /// Replaces nulls with `value`, or without one with the previous row's value.
     Fill {
         column: Arc<str>,
         value: Option<Value>,
     },
     Derivative {
-        unit: i64,
-        positive: bool,
+        unit_ns: i64,
+        non_negative: bool,
         columns: Vec<Arc<str>>,
     },
     Difference {
-        positive: bool,
+        non_negative: bool,
         columns: Vec<Arc<str>>,
     },
     CumulativeSum(Vec<Arc<str>>),
@@ -98,115 +106,128 @@ pub(crate) enum Transform {
 /// The record that `map()` returns.
 #[derive(Debug)]
 pub(crate) struct MapRecord {
-    /// Whether the other columns stay.
-    pub with: bool,
+    /// Whether it is written as `{r with …}`.
+    pub keeps_other_columns: bool,
+    /// The name and the formula of each column that it sets.
     pub members: Vec<(Arc<str>, Formula)>,
 }
 
 #[derive(Debug)]
 pub(crate) enum ColumnSelection {
     Listed(Vec<Arc<str>>),
-    /// Those for whose name, in the column `column`, the formula is true.
+    /// The columns for whose name, as [`NAME_PLACEHOLDER`], the formula is true.
     Matching(Formula),
 }
 
 /// Columns and their new names.
 #[derive(Debug)]
 pub(crate) enum Renames {
+    /// Pairs of an old and a new name.
     Listed(Vec<(Arc<str>, Arc<str>)>),
-    By(Formula),
+    /// The formula computes each new name from [`NAME_PLACEHOLDER`].
+    Computed(Formula),
 }
 
-/// `aggregateWindow()`
+/// The arguments of `aggregateWindow()`.
 #[derive(Debug)]
-pub(crate) struct Aggregate {
+pub(crate) struct WindowAggregate {
     pub windows: Windows,
     /// The steps for each window.
     pub steps: Vec<Arc<Step>>,
-    /// The column that its time comes from, and where it goes.
-    pub from: Arc<str>,
-    pub to: Arc<str>,
-    /// Also windows without rows.
-    pub empty: bool,
+    /// The column that a window's time comes from, usually `_stop`.
+    pub time_source: Arc<str>,
+    /// The column that gets this time, usually `_time`.
+    pub time_destination: Arc<str>,
+    /// Whether a window without rows gives a row, too.
+    pub create_empty: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Context {
-    pub limits: Limits,
-    /// From `range()`: the inclusive start and the exclusive end.
-    pub range: Option<(i64, i64)>,
+pub(crate) struct StepContext {
+    pub limits: TableLimits,
+    /// The time range of the query, if it reads a bucket.
+    pub range: Option<TimeRange>,
+}
+
+/// Transforms each table on its own.
+fn map_tables(
+    tables: Vec<Table>,
+    transform: &dyn Fn(Table) -> Result<Table>,
+) -> Result<Vec<Table>> {
+    tables.into_iter().map(transform).collect()
 }
 
 impl Step {
-    pub fn run(&self, tables: Vec<Table>, context: Context) -> Result<Vec<Table>> {
-        let (at, limits) = (self.at, context.limits);
-        let each = |tables: Vec<Table>, work: &dyn Fn(Table) -> Result<Table>| {
-            tables.into_iter().map(work).collect::<Result<Vec<Table>>>()
-        };
-        let tables = match &self.what {
-            Transform::Filter(formula) => row::filter(tables, formula, at)?,
-            Transform::Map(changed) => row::map(tables, changed, limits, at)?,
-            Transform::Window { windows, empty } => {
-                window::window(tables, windows, *empty, context, at)?
+    /// Applies the step, and checks the size of its result.
+    pub fn run(&self, tables: Vec<Table>, context: StepContext) -> Result<Vec<Table>> {
+        let position = self.position;
+        let limits = context.limits;
+        let tables = match &self.transform {
+            Transform::Filter(formula) => row::filter(tables, formula, position)?,
+            Transform::Map(record) => row::map(tables, record, limits, position)?,
+            Transform::Window { windows, create_empty } => {
+                window::window(tables, windows, *create_empty, context, position)?
             }
             Transform::AggregateWindow(aggregate) => {
-                window::aggregate(tables, aggregate, context, at)?
+                window::aggregate(tables, aggregate, context, position)?
             }
-            Transform::Aggregator(fold, column) => {
-                each(tables, &|table| fold.table(&table, column, at))?
+            Transform::Aggregator(aggregator, column) => {
+                map_tables(tables, &|table| aggregator.apply(&table, column, position))?
             }
-            Transform::Selector(pick, column) => {
-                each(tables, &|table| pick.table(&table, column, at))?
+            Transform::Selector(selector, column) => {
+                map_tables(tables, &|table| selector.apply(&table, column, position))?
             }
             Transform::Distinct(column) => {
-                each(tables, &|table| Ok(selector::distinct(&table, column)))?
+                map_tables(tables, &|table| Ok(selector::distinct(&table, column)))?
             }
             Transform::Limit { count, offset } => {
-                each(tables, &|table| Ok(selector::limit(&table, *count, *offset)))?
+                map_tables(tables, &|table| Ok(selector::limit(&table, *count, *offset)))?
             }
             Transform::Tail { count, offset } => {
-                each(tables, &|table| Ok(selector::tail(&table, *count, *offset)))?
+                map_tables(tables, &|table| Ok(selector::tail(&table, *count, *offset)))?
             }
             Transform::Sort { columns, descending } => {
-                each(tables, &|table| Ok(selector::sort(&table, columns, *descending)))?
+                map_tables(tables, &|table| Ok(selector::sort(&table, columns, *descending)))?
             }
             Transform::Group { columns, except } => {
-                group::group(tables, columns, *except, limits, at)?
+                group::group(tables, columns, *except, limits, position)?
             }
             Transform::Keep(names) => {
-                let tables = each(tables, &|table| columns::keep(table, names, true, at))?;
-                merge(tables, limits, at)?
+                let tables = map_tables(tables, &|table| columns::keep(table, names, position))?;
+                merge(tables, limits, position)?
             }
             Transform::Drop(names) => {
-                let tables = each(tables, &|table| columns::keep(table, names, false, at))?;
-                merge(tables, limits, at)?
+                let tables = map_tables(tables, &|table| columns::drop(table, names, position))?;
+                merge(tables, limits, position)?
             }
             Transform::Rename(names) => {
-                let tables = each(tables, &|table| columns::rename(table, names, at))?;
-                merge(tables, limits, at)?
+                let tables = map_tables(tables, &|table| columns::rename(table, names, position))?;
+                merge(tables, limits, position)?
             }
             Transform::Duplicate { column, to } => {
-                each(tables, &|table| columns::duplicate(table, column, to, at))?
+                map_tables(tables, &|table| columns::duplicate(table, column, to, position))?
             }
             Transform::Set { column, value } => {
-                let tables = each(tables, &|table| Ok(columns::set(table, column, value)))?;
-                merge(tables, limits, at)?
+                let tables = map_tables(tables, &|table| Ok(columns::set(table, column, value)))?;
+                merge(tables, limits, position)?
             }
-            Transform::Keys(column) => each(tables, &|table| Ok(columns::keys(&table, column)))?,
-            Transform::Pivot { rows, columns, value } => {
-                pivot::pivot(&tables, rows, columns, value, limits, at)?
+            Transform::Keys(column) => {
+                map_tables(tables, &|table| Ok(columns::keys(&table, column)))?
             }
-            Transform::Fill { column, value } => {
-                each(tables, &|table| sequential::fill(table, column, value.as_ref(), at))?
-            }
-            Transform::Derivative { unit, positive, columns } => each(tables, &|table| {
-                sequential::derivative(&table, *unit, *positive, columns, at)
+            Transform::Pivot(pivot) => pivot.apply(&tables, limits, position)?,
+            Transform::Fill { column, value } => map_tables(tables, &|table| {
+                sequential::fill(table, column, value.as_ref(), position)
             })?,
-            Transform::Difference { positive, columns } => {
-                each(tables, &|table| sequential::difference(&table, *positive, columns, at))?
+            Transform::Derivative { unit_ns, non_negative, columns } => {
+                map_tables(tables, &|table| {
+                    sequential::derivative(&table, *unit_ns, *non_negative, columns, position)
+                })?
             }
+            Transform::Difference { non_negative, columns } => map_tables(tables, &|table| {
+                sequential::difference(&table, *non_negative, columns, position)
+            })?,
             Transform::CumulativeSum(columns) => {
-                each(tables, &|table| sequential::cumulative_sum(table, columns, at))?
+                map_tables(tables, &|table| sequential::cumulative_sum(table, columns, position))?
             }
         };
         limits.check(&tables)?;

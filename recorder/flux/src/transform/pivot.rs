@@ -1,228 +1,280 @@
-//! `pivot()`: from a row for each value to a row with many columns.
+//! `pivot()`, which turns a row for each value into rows with many columns.
+//!
+//! Each input row supplies one output cell. Its *row key*, usually `_time`, selects the output row,
+//! and its *column key*, usually `_field`, names the output column. Input tables go to the same
+//! output table if they agree in the rest of their group key, which is the set of constant columns
+//! that identifies a table.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 
-use super::aggregate::total;
-use crate::error::{Failure, Offset, Result};
-use crate::table::{Cells, Column, Limits, Table, append_key};
+use crate::csv::to_text;
+use crate::error::{Failure, QueryOffset, Result};
+use crate::table::{
+    Cells, Column, ColumnKind, Table, TableLimits, encode_group_key, encode_values,
+};
+use crate::value::total_order;
 
-/// Turns the values of some columns into columns, and those of others into row keys.
-pub(super) fn pivot(
-    tables: &[Table],
-    rows: &[Arc<str>],
-    columns: &[Arc<str>],
-    value: &str,
-    limits: Limits,
-    at: Offset,
-) -> Result<Vec<Table>> {
-    if rows.is_empty() || columns.is_empty() {
-        return Err(Failure::new(at, "`pivot` needs columns in `rowKey` and `columnKey`").help(
-            "write pivot(rowKey: [\"_time\"], columnKey: [\"_field\"], valueColumn: \"_value\")",
-        ));
-    }
-    let mut indices: HashMap<Vec<u8>, usize> = HashMap::new();
-    let mut output: Vec<Output> = Vec::new();
-    let mut cells = 0;
-    for table in tables {
-        let from = Input::new(table, rows, columns, value, at)?;
-        let index = *indices.entry(from.key()).or_insert(output.len());
-        if index == output.len() {
-            output.push(Output::new(&from));
+/// The arguments of `pivot()`, which are all names of columns.
+#[derive(Debug)]
+pub(crate) struct Pivot {
+    pub row_key: Vec<Arc<str>>,
+    pub column_key: Vec<Arc<str>>,
+    pub value_column: Arc<str>,
+}
+
+impl Pivot {
+    pub(super) fn apply(
+        &self,
+        tables: &[Table],
+        limits: TableLimits,
+        position: QueryOffset,
+    ) -> Result<Vec<Table>> {
+        if self.row_key.is_empty() || self.column_key.is_empty() {
+            let message = "`pivot` needs columns in `rowKey` and `columnKey`";
+            let help =
+                r#"write pivot(rowKey: ["_time"], columnKey: ["_field"], valueColumn: "_value")"#;
+            return Err(Failure::new(position, message).help(help));
         }
-        let output = &mut output[index];
-        cells -= output.cells();
-        output.add(&from, limits, at)?;
-        cells += output.cells();
-        limits.check_size(0, cells.saturating_mul(size_of::<Value>()))?;
+
+        let mut output_by_key: HashMap<Vec<u8>, usize> = HashMap::new();
+        let mut outputs: Vec<PivotOutput> = Vec::new();
+        let mut total_cells = 0;
+        for table in tables {
+            let input = PivotInput::new(table, self, position)?;
+            let index = *output_by_key.entry(input.output_group_key()).or_insert(outputs.len());
+            if index == outputs.len() {
+                outputs.push(PivotOutput::new(&input));
+            }
+
+            let output = &mut outputs[index];
+            let cells_before = output.cell_count();
+            output.add(&input, limits, position)?;
+            total_cells += output.cell_count() - cells_before;
+            limits.check_cells(total_cells)?;
+        }
+        Ok(outputs.into_iter().map(PivotOutput::into_table).collect())
     }
-    Ok(output.into_iter().map(Output::table).collect())
 }
 
 /// An input table, and the roles of its columns by index.
-struct Input<'a> {
+struct PivotInput<'a> {
     table: &'a Table,
-    rows: Vec<usize>,
-    columns: Vec<usize>,
-    value: usize,
-    /// The columns that are kept: the rest of the group key, and the row key.
-    stay: Vec<usize>,
+    row_key: Vec<usize>,
+    column_key: Vec<usize>,
+    value_column: usize,
+    /// The columns that the output keeps: the rest of the group key, and the row key.
+    kept: Vec<usize>,
 }
 
-impl<'a> Input<'a> {
-    fn new(
-        table: &'a Table,
-        rows: &[Arc<str>],
-        columns: &[Arc<str>],
-        value: &str,
-        at: Offset,
-    ) -> Result<Self> {
-        let indices = |names: &[Arc<str>]| -> Result<Vec<usize>> {
-            names.iter().map(|name| table.require(name, at)).collect()
+impl<'a> PivotInput<'a> {
+    fn new(table: &'a Table, pivot: &Pivot, position: QueryOffset) -> Result<Self> {
+        let require_all = |names: &[Arc<str>]| -> Result<Vec<usize>> {
+            names.iter().map(|name| table.require(name, position)).collect()
         };
-        let (rows, columns, value) = (indices(rows)?, indices(columns)?, table.require(value, at)?);
-        let stays = |index: &usize| {
-            let is_used = *index == value || columns.contains(index);
-            !is_used && (table.columns[*index].key || rows.contains(index))
+        let row_key = require_all(&pivot.row_key)?;
+        let column_key = require_all(&pivot.column_key)?;
+        let value_column = table.require(&pivot.value_column, position)?;
+
+        let is_kept = |index: &usize| {
+            let is_consumed = *index == value_column || column_key.contains(index);
+            !is_consumed && (table.columns[*index].is_key || row_key.contains(index))
         };
-        let stay = (0..table.columns.len()).filter(stays).collect();
-        Ok(Self { table, rows, columns, value, stay })
+        let kept = (0..table.columns.len()).filter(is_kept).collect();
+        Ok(Self { table, row_key, column_key, value_column, kept })
     }
 
-    /// The encoded group key of the output table.
-    fn key(&self) -> Vec<u8> {
-        let mut key = Vec::new();
-        for column in self.stay.iter().map(|index| &self.table.columns[*index]) {
-            if column.key {
-                append_key(&Value::Text(column.name.clone()), &mut key);
-                append_key(column.cells.get(0), &mut key);
-            }
-        }
-        key
+    fn kept_columns(&self) -> impl Iterator<Item = &Column> {
+        self.kept.iter().map(|index| &self.table.columns[*index])
+    }
+
+    fn output_group_key(&self) -> Vec<u8> {
+        encode_group_key(self.kept_columns().filter(|column| column.is_key))
     }
 
     /// The name of the column that a row's value goes to.
-    fn name(&self, row: usize) -> Arc<str> {
-        let names = self.columns.iter().map(|index| crate::csv::text(self.cell(*index, row)));
-        names.collect::<Vec<String>>().join("_").into()
+    fn output_column_name(&self, row: usize) -> String {
+        let parts = self.column_key.iter().map(|index| to_text(self.cell(*index, row)));
+        parts.collect::<Vec<String>>().join("_")
     }
 
-    fn cell(&self, index: usize, row: usize) -> &Value {
-        self.table.columns[index].cells.get(row)
+    fn has_constant_column_key(&self) -> bool {
+        self.column_key.iter().all(|index| self.table.columns[*index].cells.as_constant().is_some())
+    }
+
+    fn cell(&self, column: usize, row: usize) -> &Value {
+        self.table.columns[column].cells.get(row)
     }
 }
 
-struct Output {
-    /// The kept columns, and then the new ones.
+/// An output table under construction.
+struct PivotOutput {
+    /// The kept columns, and then the new ones. A new column only reaches to its last value so far.
     columns: Vec<Column>,
-    stay: usize,
-    /// The row keys, concatenated.
-    keys: Vec<Value>,
-    /// Values that each row has in `keys`.
-    width: usize,
-    rows: usize,
-    /// Whether the keys ascend so far, so that a greater one must be new.
-    sorted: bool,
-    /// Rows by their keys, as far as they had to be looked up.
-    indices: HashMap<Vec<u8>, usize>,
+    kept_count: usize,
+    rows: RowIndex,
 }
 
-impl Output {
-    fn new(from: &Input<'_>) -> Self {
-        let column = |index: &usize| {
-            let column = &from.table.columns[*index];
-            let cells = match column.key {
-                true => column.cells.clone(),
-                false => Cells::Each(Vec::new()),
-            };
-            Column { name: column.name.clone(), cells, ..*column }
-        };
-        let columns: Vec<Column> = from.stay.iter().map(column).collect();
-        let (stay, width) = (columns.len(), from.rows.len());
-        let (keys, indices) = (Vec::new(), HashMap::new());
-        Self { columns, stay, keys, width, rows: 0, sorted: width == 1, indices }
+impl PivotOutput {
+    fn new(input: &PivotInput<'_>) -> Self {
+        let mut columns = Vec::with_capacity(input.kept.len());
+        for column in input.kept_columns() {
+            let cells =
+                if column.is_key { column.cells.clone() } else { Cells::Varying(Vec::new()) };
+            columns.push(Column { name: column.name.clone(), cells, ..*column });
+        }
+        Self { kept_count: columns.len(), columns, rows: RowIndex::new(input.row_key.len()) }
     }
 
-    fn cells(&self) -> usize {
-        self.rows.saturating_mul(self.columns.len())
+    fn cell_count(&self) -> usize {
+        self.rows.count.saturating_mul(self.columns.len())
     }
 
-    fn add(&mut self, from: &Input<'_>, limits: Limits, at: Offset) -> Result<()> {
-        let mut next = 0;
-        let mut last: Option<(Arc<str>, usize)> = None;
-        let same = |index: &usize| from.table.columns[*index].cells.same().is_some();
-        let one_name = from.columns.iter().all(same);
-        for row in 0..from.table.rows {
-            let key: Vec<&Value> = from.rows.iter().map(|index| from.cell(*index, row)).collect();
-            let to = self.row(&key, next);
-            next = to + 1;
-            if to == self.rows {
-                self.rows += 1;
-                self.keys.extend(key.into_iter().cloned());
-                for (column, index) in self.columns.iter_mut().zip(&from.stay) {
-                    if let Cells::Each(values) = &mut column.cells {
-                        values.push(from.cell(*index, row).clone());
-                    }
+    fn add(
+        &mut self,
+        input: &PivotInput<'_>,
+        limits: TableLimits,
+        position: QueryOffset,
+    ) -> Result<()> {
+        let kind = input.table.columns[input.value_column].kind;
+        let fills_one_column = input.has_constant_column_key();
+        let mut predicted_row = 0;
+        let mut column = 0;
+        for input_row in 0..input.table.row_count {
+            let row = self.find_or_add_row(input, input_row, predicted_row);
+            predicted_row = row + 1;
+
+            // The output column is only looked up when its name changes.
+            let is_first = input_row == 0;
+            if is_first || !fills_one_column {
+                let name = input.output_column_name(input_row);
+                if is_first || *self.columns[column].name != *name {
+                    column = self.find_or_add_column(&name, kind, position)?;
+                    limits.check_cells(self.cell_count())?;
                 }
             }
-            let name = match &last {
-                Some((name, _)) if one_name => name.clone(),
-                _ => from.name(row),
-            };
-            let column = match &last {
-                Some((known, index)) if *known == name => *index,
-                _ => {
-                    let index = self.column(&name, from, at)?;
-                    limits.check_size(0, self.cells().saturating_mul(size_of::<Value>()))?;
-                    last = Some((name, index));
-                    index
+
+            if let Cells::Varying(values) = &mut self.columns[column].cells {
+                if values.len() <= row {
+                    values.resize(row + 1, Value::Null);
                 }
-            };
-            if let Cells::Each(values) = &mut self.columns[column].cells {
-                if values.len() <= to {
-                    values.resize(to + 1, Value::Null);
-                }
-                values[to] = from.cell(from.value, row).clone();
+                values[row] = input.cell(input.value_column, input_row).clone();
             }
         }
         Ok(())
     }
 
-    /// The row of a key, or the number of rows if it is new. Usually it is the next one.
-    fn row(&mut self, key: &[&Value], next: usize) -> usize {
-        let known = |row: usize| &self.keys[row * self.width..][..self.width];
-        if next < self.rows && known(next).iter().eq(key.iter().copied()) {
-            return next;
+    fn find_or_add_row(
+        &mut self,
+        input: &PivotInput<'_>,
+        input_row: usize,
+        predicted: usize,
+    ) -> usize {
+        let key: Vec<&Value> =
+            input.row_key.iter().map(|index| input.cell(*index, input_row)).collect();
+        if let Some(row) = self.rows.find(&key, predicted) {
+            return row;
         }
-        let is_behind = || total(&known(self.rows - 1)[0], key[0]).is_lt();
-        if self.sorted && (self.rows == 0 || is_behind()) {
-            return self.rows;
-        }
-        let marked = |key: &mut dyn Iterator<Item = &Value>| {
-            let mut marked = Vec::new();
-            key.for_each(|value| append_key(value, &mut marked));
-            marked
-        };
-        for row in self.indices.len()..self.rows {
-            self.indices.insert(marked(&mut known(row).iter()), row);
-        }
-        match self.indices.get(&marked(&mut key.iter().copied())) {
-            Some(row) => *row,
-            None => {
-                self.sorted = false;
-                self.rows
+
+        for (column, index) in self.columns.iter_mut().zip(&input.kept) {
+            if let Cells::Varying(values) = &mut column.cells {
+                values.push(input.cell(*index, input_row).clone());
             }
         }
+        self.rows.push(key)
     }
 
-    /// The index of a new column.
-    fn column(&mut self, name: &str, from: &Input<'_>, at: Offset) -> Result<usize> {
-        let kind = from.table.columns[from.value].kind;
+    fn find_or_add_column(
+        &mut self,
+        name: &str,
+        kind: ColumnKind,
+        position: QueryOffset,
+    ) -> Result<usize> {
         match self.columns.iter().position(|column| *column.name == *name) {
-            Some(index) if index < self.stay => {
+            Some(index) if index < self.kept_count => {
                 let message = format!("a column `{name}` already exists");
-                Err(Failure::new(at, message).help("rename it first: |> rename(columns: {…})"))
+                Err(Failure::new(position, message)
+                    .help("rename it first: |> rename(columns: {…})"))
             }
             Some(index) if self.columns[index].kind != kind => {
                 let message = format!("the column `{name}` would hold values of different types");
-                Err(Failure::new(at, message).help("convert them to one type first: |> toFloat()"))
+                Err(Failure::new(position, message)
+                    .help("convert them to one type first: |> toFloat()"))
             }
             Some(index) => Ok(index),
             None => {
-                self.columns.push(Column::new(name, kind, Cells::Each(Vec::new())));
+                self.columns.push(Column::new(name, kind, Cells::Varying(Vec::new())));
                 Ok(self.columns.len() - 1)
             }
         }
     }
 
-    fn table(mut self) -> Table {
+    fn into_table(mut self) -> Table {
         for column in &mut self.columns {
-            if let Cells::Each(values) = &mut column.cells {
-                values.resize(self.rows, Value::Null);
+            if let Cells::Varying(values) = &mut column.cells {
+                values.resize(self.rows.count, Value::Null);
             }
         }
-        Table { columns: self.columns, rows: self.rows }
+        Table { columns: self.columns, row_count: self.rows.count }
+    }
+}
+
+/// Finds output rows by their row keys. Usually all fields have the same ascending times, and then
+/// it needs no hashing.
+struct RowIndex {
+    count: usize,
+    /// The keys of all rows, concatenated, with `key_width` values each.
+    keys: Vec<Value>,
+    key_width: usize,
+    /// Whether the keys are single values that ascend so far, so that a greater one must be new.
+    is_ascending: bool,
+    /// This is only brought up to date when a lookup needs it.
+    row_by_key: HashMap<Vec<u8>, usize>,
+}
+
+impl RowIndex {
+    fn new(key_width: usize) -> Self {
+        Self {
+            count: 0,
+            keys: Vec::new(),
+            key_width,
+            is_ascending: key_width == 1,
+            row_by_key: HashMap::new(),
+        }
+    }
+
+    fn key(&self, row: usize) -> &[Value] {
+        &self.keys[row * self.key_width..][..self.key_width]
+    }
+
+    /// Returns the row of a key, trying `predicted` first. After `None`, the caller pushes the key.
+    fn find(&mut self, key: &[&Value], predicted: usize) -> Option<usize> {
+        if predicted < self.count && self.key(predicted).iter().eq(key.iter().copied()) {
+            return Some(predicted);
+        }
+        if self.is_ascending
+            && self.keys.last().is_none_or(|last| total_order(last, key[0]).is_lt())
+        {
+            return None;
+        }
+
+        for row in self.row_by_key.len()..self.count {
+            self.row_by_key.insert(encode_values(self.key(row)), row);
+        }
+        let row = self.row_by_key.get(&encode_values(key.iter().copied())).copied();
+        if row.is_none() {
+            // The new key will be appended out of order.
+            self.is_ascending = false;
+        }
+        row
+    }
+
+    /// Appends a row and returns its index.
+    fn push(&mut self, key: Vec<&Value>) -> usize {
+        self.keys.extend(key.into_iter().cloned());
+        self.count += 1;
+        self.count - 1
     }
 }

@@ -1,13 +1,17 @@
-//! Selectors, and other functions that choose or order rows.
+//! The functions that choose or order the rows of one table in memory.
+//!
+//! A *selector*, such as `max()`, picks one existing row by its value in a column, and keeps all
+//! columns of that row.
 
+use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 
-use super::aggregate::total;
-use crate::error::{Failure, Offset, Result};
-use crate::table::{Cells, Column, Kind, Table, append_key};
+use crate::error::{Failure, QueryOffset, Result};
+use crate::table::{Cells, Column, ColumnKind, Table, encode_values};
+use crate::value::total_order;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Selector {
@@ -15,6 +19,7 @@ pub(crate) enum Selector {
     Last,
     Min,
     Max,
+    /// The smallest value that at least this fraction of the values does not exceed.
     Quantile(f64),
 }
 
@@ -30,93 +35,109 @@ impl Selector {
     }
 
     /// Whether it supports this input type.
-    pub fn takes(self, of: Kind) -> bool {
-        of.is_number() || of == Kind::Time || matches!(self, Self::First | Self::Last)
+    pub fn supports(self, input: ColumnKind) -> bool {
+        input.is_number() || input == ColumnKind::Time || matches!(self, Self::First | Self::Last)
     }
 
     /// The error for an unsupported input type.
-    pub fn refuse(self, column: &str, of: Kind, at: Offset) -> Failure {
-        let (name, kind) = (self.name(), of.name());
+    pub fn unsupported_input(
+        self,
+        column: &str,
+        input: ColumnKind,
+        position: QueryOffset,
+    ) -> Failure {
+        let name = self.name();
+        let kind = input.name();
         let message =
             format!("`{name}` expects numbers, and `{column}` holds values of type {kind}");
-        Failure::new(at, message)
+        Failure::new(position, message)
             .help("filter for such fields: |> filter(fn: (r) => r._field == \"…\")")
     }
 
-    pub(super) fn table(self, table: &Table, column: &str, at: Offset) -> Result<Table> {
-        let of = &table.columns[table.require(column, at)?];
-        if !self.takes(of.kind) {
-            return Err(self.refuse(column, of.kind, at));
+    /// Returns a table with the selected row, or without rows if `column` has only nulls.
+    pub(super) fn apply(self, table: &Table, column: &str, position: QueryOffset) -> Result<Table> {
+        let input = &table.columns[table.require(column, position)?];
+        if !self.supports(input.kind) {
+            return Err(self.unsupported_input(column, input.kind, position));
         }
-        let value = |row: &usize| of.cells.get(*row);
-        let mut rows = (0..table.rows).filter(|row| !value(row).is_null());
+
+        let value = |row: &usize| input.cells.get(*row);
+        let mut rows = (0..table.row_count).filter(|row| !value(row).is_null());
         let row = match self {
             Self::First => rows.next(),
             Self::Last => rows.next_back(),
-            // The first of equal ones.
-            Self::Min => rows.min_by(|a, b| total(value(a), value(b))),
-            Self::Max => rows.rev().max_by(|a, b| total(value(a), value(b))),
+            // The first of equal values wins. `max_by` returns the last, so it goes backwards.
+            Self::Min => rows.min_by(|a, b| total_order(value(a), value(b))),
+            Self::Max => rows.rev().max_by(|a, b| total_order(value(a), value(b))),
             Self::Quantile(q) => {
                 let mut rows: Vec<usize> = rows.collect();
-                rows.sort_by(|a, b| total(value(a), value(b)));
-                let index = (q * rows.len() as f64).ceil() as usize;
-                rows.get(index.saturating_sub(1)).copied()
+                rows.sort_by(|a, b| total_order(value(a), value(b)));
+                let rank = (q * rows.len() as f64).ceil() as usize;
+                rows.get(rank.saturating_sub(1)).copied()
             }
         };
-        Ok(table.take(row.as_slice()))
+        Ok(table.select_rows(row.as_slice()))
     }
 }
 
+/// Skips `offset` rows, and keeps the next `count`.
 pub(super) fn limit(table: &Table, count: usize, offset: usize) -> Table {
-    let start = offset.min(table.rows);
-    let end = start.saturating_add(count).min(table.rows);
-    table.take(&(start..end).collect::<Vec<usize>>())
+    let start = offset.min(table.row_count);
+    let end = start.saturating_add(count).min(table.row_count);
+    table.select_rows(&(start..end).collect::<Vec<usize>>())
 }
 
 /// The last rows; `offset` more are left out at the end.
 pub(super) fn tail(table: &Table, count: usize, offset: usize) -> Table {
-    let end = table.rows.saturating_sub(offset);
-    table.take(&(end.saturating_sub(count)..end).collect::<Vec<usize>>())
+    let end = table.row_count.saturating_sub(offset);
+    table.select_rows(&(end.saturating_sub(count)..end).collect::<Vec<usize>>())
 }
 
 /// Sorts by some columns, ignoring missing ones. Nulls come first.
 pub(super) fn sort(table: &Table, columns: &[Arc<str>], descending: bool) -> Table {
     let columns = columns.iter().filter_map(|name| table.column(name));
-    let by: Vec<&Vec<Value>> = columns
+    let sort_keys: Vec<&Vec<Value>> = columns
         .filter_map(|column| match &column.cells {
-            Cells::Same(_) => None,
-            Cells::Each(values) => Some(values),
+            Cells::Constant(_) => None,
+            Cells::Varying(values) => Some(values),
         })
         .collect();
-    let mut rows: Vec<usize> = (0..table.rows).collect();
+
+    let mut rows: Vec<usize> = (0..table.row_count).collect();
     rows.sort_by(|a, b| {
-        let orders = by.iter().map(|values| match (&values[*a], &values[*b]) {
-            (a, b) if descending && !a.is_null() && !b.is_null() => total(a, b).reverse(),
-            (a, b) => total(a, b),
-        });
-        orders.reduce(|first, next| first.then(next)).unwrap_or(std::cmp::Ordering::Equal)
+        let mut orders =
+            sort_keys.iter().map(|values| sort_order(&values[*a], &values[*b], descending));
+        orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
     });
-    table.take(&rows)
+    table.select_rows(&rows)
 }
 
-/// The distinct values of a column, as `_value`.
+/// Nulls come first in either direction.
+#[inline]
+fn sort_order(a: &Value, b: &Value, descending: bool) -> Ordering {
+    let ascending = total_order(a, b);
+    if descending && !a.is_null() && !b.is_null() { ascending.reverse() } else { ascending }
+}
+
+/// Lists the distinct values of a column as `_value`. A missing column gives one empty string.
 pub(super) fn distinct(table: &Table, column: &str) -> Table {
     let (kind, values) = match table.column(column) {
-        Some(Column { key: true, cells, kind, .. }) => (*kind, vec![cells.get(0).clone()]),
-        Some(of) => {
-            let mut known = HashSet::new();
-            let values = (0..table.rows).map(|row| of.cells.get(row)).filter(|value| {
-                let mut key = Vec::new();
-                append_key(value, &mut key);
-                known.insert(key)
-            });
-            (of.kind, values.cloned().collect())
-        }
-        None => (Kind::Text, vec![Value::from("")]),
+        // A column of the group key has its value even in a table without rows.
+        Some(Column { is_key: true, cells, kind, .. }) => (*kind, vec![cells.get(0).clone()]),
+        Some(Column { cells, kind, .. }) => (*kind, distinct_values(cells, table.row_count)),
+        None => (ColumnKind::Text, vec![Value::from("")]),
     };
-    let mut columns: Vec<Column> = table.keys().cloned().collect();
-    columns.retain(|key| *key.name != *"_value");
-    let rows = values.len();
-    columns.push(Column::new("_value", kind, Cells::Each(values)));
-    Table { columns, rows }
+    table.key_with_column("_value", kind, values)
+}
+
+fn distinct_values(cells: &Cells, row_count: usize) -> Vec<Value> {
+    let mut seen = HashSet::new();
+    let mut values = Vec::new();
+    for row in 0..row_count {
+        let value = cells.get(row);
+        if seen.insert(encode_values([value])) {
+            values.push(value.clone());
+        }
+    }
+    values
 }
