@@ -10,14 +10,14 @@ pub enum RulesError {
     /// The file cannot be read.
     #[error("cannot read the rules {}: {source}; give the path of an existing YAML file", path.display())]
     Read {
-        /// As given.
+        /// The path as the caller gave it.
         path: PathBuf,
         source: std::io::Error,
     },
     /// Every problem found in the file.
     #[error("{}", problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n\n"))]
     Invalid {
-        /// Each with its position and a remedy.
+        /// Each problem has its position and a remedy.
         problems: Vec<Problem>,
     },
 }

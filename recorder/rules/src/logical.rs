@@ -1,59 +1,71 @@
-//! Rules see decimals as floats, and timestamps and lists as strings. A column whose values they leave alone is stored as it came,
-//! also under a new name.
+//! Hides *logical types* from rules, which see decimals as floats, and timestamps and lists as
+//! strings.
+//!
+//! A column whose values the rules leave alone is stored as it came, also under a new name.
 
 use std::sync::Arc;
 
 use tidewire_table::{Cells, Column};
 
-use crate::rows::Rows;
+use crate::rows::{RuleColumn, RuleRows};
 
-/// The columns of some rows that have a logical type.
-pub(crate) struct LogicalColumns(Vec<Replaced>);
+/// The columns with a logical type that were taken out of some rows.
+pub(crate) struct LogicalColumns(Vec<HiddenColumn>);
 
-/// A column as it came, and the cells that rules see in its place.
-struct Replaced {
-    column: Column,
-    stored: Arc<Cells>,
+struct HiddenColumn {
+    original: RuleColumn,
+    /// The cells that rules see in its place.
     shown: Arc<Cells>,
 }
 
 impl LogicalColumns {
-    /// Replaces them by plain columns.
-    pub fn take(rows: &mut Rows) -> Self {
-        let typed: Vec<_> =
-            rows.columns.extract_if(.., |(column, _)| column.has_logical_type()).collect();
-        let mut all = Vec::new();
-        for (column, stored) in typed {
-            let shown = column.field_cells(&stored).map_or_else(|| stored.clone(), Arc::new);
-            let plain = Column { name: column.field().into(), kind: column.field_kind() };
-            rows.columns.push((plain.clone(), shown.clone()));
-            rows.replace(rows.columns.len() - 1, plain, shown.clone());
-            all.push(Replaced { column, stored, shown });
+    /// Replaces each column that has a logical type with a plain one.
+    pub fn take(rows: &mut RuleRows) -> Self {
+        let originals: Vec<_> =
+            rows.columns.extract_if(.., |column| column.header.has_logical_type()).collect();
+        let mut hidden = Vec::new();
+        for original in originals {
+            let RuleColumn { header, cells } = &original;
+            let shown = match header.field_cells(cells) {
+                Some(converted) => Arc::new(converted),
+                None => cells.clone(),
+            };
+            let plain = Column { name: header.field().into(), kind: header.field_kind() };
+            rows.add_column(plain, shown.clone());
+            hidden.push(HiddenColumn { original, shown });
         }
-        Self(all)
+        Self(hidden)
     }
 
-    pub fn restore(self, rows: &mut Rows) {
-        for replaced in self.0 {
-            let mut columns = rows.columns.iter_mut();
-            if let Some((column, cells)) = columns.find(|it| replaced.is_unchanged_in(&it.0, &it.1))
-            {
-                let values = Arc::unwrap_or_clone(replaced.stored).values;
-                *column = replaced.column.renamed(&column.name);
-                *cells = Cells { values, valid: cells.valid.clone() }.into();
-            }
+    /// Puts back the original of each column whose values are unchanged.
+    pub fn restore(self, rows: &mut RuleRows) {
+        for hidden in self.0 {
+            let unchanged = rows.columns.iter_mut().find(|column| hidden.is_unchanged_in(column));
+            let Some(column) = unchanged else { continue };
+
+            // The column keeps its new name, and values that a rule has cleared stay null.
+            let values = Arc::unwrap_or_clone(hidden.original.cells).values;
+            column.header = hidden.original.header.renamed(column.name());
+            column.cells = Arc::new(Cells { values, valid: column.cells.valid.clone() });
         }
     }
 }
 
-impl Replaced {
+impl HiddenColumn {
     /// Whether a column has the values that the rules were given, or some of them.
-    fn is_unchanged_in(&self, column: &Column, cells: &Arc<Cells>) -> bool {
-        if column.kind != self.column.field_kind() {
+    fn is_unchanged_in(&self, column: &RuleColumn) -> bool {
+        let original = &self.original.header;
+        if column.kind() != original.field_kind() {
             return false;
         }
-        let is_same = |row| cells.get(row).is_none_or(|value| Some(value) == self.shown.get(row));
-        Arc::ptr_eq(cells, &self.shown)
-            || *column.name == *self.column.field() && (0..cells.len()).all(is_same)
+        // A column that was at most renamed still shares its cells.
+        let cells = &column.cells;
+        if Arc::ptr_eq(cells, &self.shown) {
+            return true;
+        }
+
+        let is_same_or_cleared =
+            |row| cells.get(row).is_none_or(|value| Some(value) == self.shown.get(row));
+        column.name() == original.field() && (0..cells.len()).all(is_same_or_cleared)
     }
 }

@@ -1,11 +1,12 @@
-//! Loading a rules file.
+//! [`Rules`], a loaded and validated rules file. It has no state: a `RuleEngine` applies it to
+//! data.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use tidewire_yaml::{Source, Unreadable};
 
-use crate::bundle::Folder;
+use crate::bundle::FileResolver;
 use crate::error::RulesError;
 use crate::parse;
 use crate::rule::Rule;
@@ -28,22 +29,24 @@ impl Rules {
     /// [`RulesError::Read`], or [`RulesError::Invalid`] with every problem found.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, RulesError> {
         let path = path.as_ref();
-        Self::of(&Self::source(path)?, &Folder::beside(path.parent().unwrap_or(path)))
+        let files = FileResolver::in_folder(path.parent().unwrap_or(path));
+        Self::from_source(&Self::read_source(path)?, &files)
     }
 
-    pub(crate) fn source(path: &Path) -> Result<Arc<Source>, RulesError> {
+    pub(crate) fn read_source(path: &Path) -> Result<Arc<Source>, RulesError> {
         Source::read(path).map_err(|error| match error {
             Unreadable::System(source) => RulesError::Read { path: path.to_owned(), source },
             Unreadable::Text(problem) => RulesError::Invalid { problems: vec![*problem] },
         })
     }
 
-    /// Parses the text of a file. `name` is used in errors, and referenced files are resolved in `folder`.
+    /// Parses the text of a file. `name` is used in errors, and referenced files are resolved in
+    /// `folder`.
     ///
     /// # Errors
     /// [`RulesError::Invalid`] with every problem found.
     pub fn parse(name: &str, text: &str, folder: &Path) -> Result<Self, RulesError> {
-        Self::of(&Source::new(name, text), &Folder::beside(folder))
+        Self::from_source(&Source::new(name, text), &FileResolver::in_folder(folder))
     }
 
     /// Whether a file is a rules file, valid or not, rather than a launch file.
@@ -51,12 +54,16 @@ impl Rules {
         Source::read(path.as_ref()).is_ok_and(|source| parse::has_rules(&source))
     }
 
+    /// The number of rules.
     pub fn count(&self) -> usize {
         self.0.len()
     }
 
-    pub(crate) fn of(source: &Arc<Source>, folder: &Folder<'_>) -> Result<Self, RulesError> {
-        let rules = parse::file(source, folder).map_err(|mut problems| {
+    pub(crate) fn from_source(
+        source: &Arc<Source>,
+        files: &FileResolver<'_>,
+    ) -> Result<Self, RulesError> {
+        let rules = parse::parse_file(source, files).map_err(|mut problems| {
             problems.sort_by_key(|problem| (problem.span.line, problem.span.column));
             RulesError::Invalid { problems }
         })?;

@@ -1,70 +1,81 @@
-//! The implicit rule that a field keeps its type.
+//! The implicit rule that a field keeps the type that it has in its table. Numbers of another type
+//! pass, and are converted where that is lossless.
 //!
-//! A gateway's signals may share a field such as `value`, each in a series of its own, and some of them are never numbers. The
-//! type of such a field binds a series only once that has had a value of it.
+//! There is one exception. A gateway's signals may share a field such as `value`, each in a series
+//! of its own, and some of them are never numbers. In such a *shared* field, a series is *bound* to
+//! the field's type only once it has had a value of that type.
 
 use std::collections::HashMap;
+use std::fmt::Display;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use tidewire_store::{Store, StoreError, Want};
 use tidewire_table::{Cells, Column, Kind, Piece, Table};
 
+use crate::cast::{cast_to_scalar, type_name};
+use crate::cells::rows_with_value;
 use crate::quality::QualifiedFields;
-use crate::rows::{Rows, RuleRef, tags, type_name};
-use crate::rule::{Cast, cast};
+use crate::rows::{RuleColumn, RuleRows};
+use crate::rule::RuleRef;
+use crate::series::{Tags, borrow_tags, read_tags};
 
 /// These names tell no quantity, so the tags must tell what such a field holds.
 const SHARED_FIELDS: [&str; 5] = ["v", "val", "value", "reading", "data"];
 
-/// For each shared field that has come in another type: whether each series has had the type of its table.
 #[derive(Debug, Default)]
-pub(crate) struct TypeRule(HashMap<Arc<str>, HashMap<u32, bool>>);
-
-fn is_shared(field: &str) -> bool {
-    let last = field.rsplit_once('.').map_or(field, |(_, last)| last);
-    SHARED_FIELDS.iter().any(|shared| last.eq_ignore_ascii_case(shared))
+pub(crate) struct TypeRule {
+    /// Whether each series is bound, by field and series ID. A shared field is only tracked from
+    /// its first value of a conflicting type on.
+    bound_series: HashMap<Arc<str>, HashMap<u32, bool>>,
 }
 
-fn are_alike(one: Kind, other: Kind) -> bool {
-    one == other || one.is_number() && other.is_number()
+/// An incoming column, and the type that its field should have.
+struct ExpectedType {
+    column: Column,
+    kind: Kind,
 }
 
-/// The rows that are to be stored with a value of a column.
-fn stored_rows<'a>(rows: &'a Rows, cells: &'a Cells) -> impl Iterator<Item = usize> + 'a {
-    (0..cells.len()).filter(|row| !rows.removed[*row] && cells.has(*row))
+impl ExpectedType {
+    fn is_compatible(&self) -> bool {
+        self.column.kind == self.kind || (self.column.kind.is_number() && self.kind.is_number())
+    }
 }
 
 impl TypeRule {
-    /// Numbers are converted where that is lossless.
+    /// Checks rows that are about to be stored in `table`. A dry run has no `store`.
     pub fn apply(
         &mut self,
-        at: RuleRef,
-        rows: &mut Rows,
+        rule: RuleRef,
+        rows: &mut RuleRows,
         table: &Table,
         store: Option<&Store>,
     ) -> Result<(), StoreError> {
-        let columns = expected_kinds(rows, table);
-        self.note_bound_series(rows, &columns);
-        let qualified = QualifiedFields::of(rows);
-        for (column, kind) in columns.into_iter().filter(|(column, kind)| column.kind != *kind) {
-            let Some(index) = rows.index_of(&column) else { continue };
-            if are_alike(kind, column.kind) {
-                convert_numbers(rows, index, kind);
+        let expectations = expected_types(rows, table);
+        self.note_bound_series(rows, &expectations);
+
+        let qualified = QualifiedFields::find_in(rows);
+        for expected in expectations.iter().filter(|expected| expected.column.kind != expected.kind)
+        {
+            // A conversion can merge columns, so the index is looked up each time.
+            let Some(index) = rows.index_of(&expected.column) else { continue };
+            if expected.is_compatible() {
+                convert_numbers(rows, index, expected.kind);
                 continue;
             }
-            if qualified.owner(&column.name).is_some() {
+            // Readings of bad quality and their statuses may have any type.
+            let field = &expected.column.name;
+            if qualified.owner(field).is_some() {
                 continue;
             }
-            for row in stored_rows(rows, &rows.columns[index].1).collect::<Vec<_>>() {
-                if self.binds(&column.name, rows, row, table, store)? {
-                    let reason = format!(
-                        "{} is {} here, and {} in its table",
-                        column.name,
-                        type_name(column.kind),
-                        type_name(kind)
-                    );
-                    rows.fail(at, row, Some(index), reason);
+
+            let conflicting_rows: Vec<usize> = rows_to_store(rows, index).collect();
+            for row in conflicting_rows {
+                if self.is_bound(field, rows, row, table, store)? {
+                    let found = type_name(expected.column.kind);
+                    let known = type_name(expected.kind);
+                    let reason = format!("{field} is {found} here, and {known} in its table");
+                    rows.fail(rule, row, Some(index), reason);
                 }
             }
         }
@@ -72,98 +83,124 @@ impl TypeRule {
     }
 
     /// Whether the series of a row must keep the type that a field has in its table.
-    fn binds(
+    fn is_bound(
         &mut self,
         field: &str,
-        rows: &Rows,
+        rows: &RuleRows,
         row: usize,
         table: &Table,
         store: Option<&Store>,
     ) -> Result<bool, StoreError> {
-        let Some(bound) = self.0.get_mut(field) else { return Ok(true) };
+        // A field that is not shared binds all series.
+        let Some(bound) = self.bound_series.get_mut(field) else { return Ok(true) };
         let series = rows.series[row];
-        let is_bound = match (bound.get(&series), store) {
-            (Some(is_bound), _) => *is_bound,
-            (None, Some(store)) => {
-                has_stored_value(store, table, &tags(&rows.table, series), field)?
-            }
-            (None, None) => false,
+        if let Some(is_bound) = bound.get(&series) {
+            return Ok(*is_bound);
+        }
+
+        let is_bound = match store {
+            Some(store) => has_stored_value(store, table, &read_tags(&rows.table, series), field)?,
+            None => false,
         };
         bound.insert(series, is_bound);
         Ok(is_bound)
     }
 
-    fn note_bound_series(&mut self, rows: &Rows, columns: &[(Column, Kind)]) {
-        for (column, _) in columns.iter().filter(|(column, kind)| !are_alike(column.kind, *kind)) {
-            if is_shared(&column.name) {
-                self.0.entry(column.name.clone()).or_default();
+    /// Starts tracking shared fields with a conflict, and then binds each series that has the right
+    /// type in these rows.
+    fn note_bound_series(&mut self, rows: &RuleRows, expectations: &[ExpectedType]) {
+        for expected in expectations {
+            if !expected.is_compatible() && is_shared(&expected.column.name) {
+                self.bound_series.entry(expected.column.name.clone()).or_default();
             }
         }
-        for (column, _) in columns.iter().filter(|(column, kind)| are_alike(column.kind, *kind)) {
-            if let Some(bound) = self.0.get_mut(&column.name)
-                && let Some(index) = rows.index_of(column)
+
+        for expected in expectations {
+            if expected.is_compatible()
+                && let Some(bound) = self.bound_series.get_mut(&expected.column.name)
+                && let Some(index) = rows.index_of(&expected.column)
             {
-                bound.extend(
-                    stored_rows(rows, &rows.columns[index].1).map(|row| (rows.series[row], true)),
-                );
+                for row in rows_to_store(rows, index) {
+                    bound.insert(rows.series[row], true);
+                }
             }
         }
     }
 }
 
-/// The columns that have values, each with the type of its field: the table's, or else the first of these rows.
-fn expected_kinds(rows: &Rows, table: &Table) -> Vec<(Column, Kind)> {
-    let mut first = HashMap::new();
-    let mut expected = Vec::new();
-    for (column, cells) in &rows.columns {
-        if stored_rows(rows, cells).next().is_some() {
-            let known = table.schema.read().kind(&column.name);
-            let kind = known.unwrap_or_else(|| *first.entry(&column.name).or_insert(column.kind));
-            expected.push((column.clone(), kind));
-        }
-    }
-    expected
+fn is_shared(field: &str) -> bool {
+    let last_part = field.rsplit_once('.').map_or(field, |(_, last)| last);
+    SHARED_FIELDS.iter().any(|shared| last_part.eq_ignore_ascii_case(shared))
 }
 
-/// Leaves the column as it is unless all its values fit.
-fn convert_numbers(rows: &mut Rows, index: usize, kind: Kind) {
-    let (column, cells) = rows.columns[index].clone();
-    let mut output = Cells::new(kind);
+/// The rows that have a value in a column, and that no rule has removed.
+fn rows_to_store(rows: &RuleRows, column: usize) -> impl Iterator<Item = usize> {
+    rows_with_value(&rows.columns[column].cells).filter(|row| !rows.removed[*row])
+}
+
+/// Lists the columns that have values. A field that is new to the table takes the type of its first
+/// column here.
+fn expected_types(rows: &RuleRows, table: &Table) -> Vec<ExpectedType> {
+    let mut new_fields = HashMap::new();
+    let mut expectations = Vec::new();
+    for (index, column) in rows.columns.iter().enumerate() {
+        if rows_to_store(rows, index).next().is_none() {
+            continue;
+        }
+        let stored_kind = table.schema.read().kind(column.name());
+        let kind = match stored_kind {
+            Some(kind) => kind,
+            None => *new_fields.entry(column.name()).or_insert(column.kind()),
+        };
+        expectations.push(ExpectedType { column: column.header.clone(), kind });
+    }
+    expectations
+}
+
+/// Converts a column to another numeric type. It stays as it is unless all its values fit.
+fn convert_numbers(rows: &mut RuleRows, index: usize, kind: Kind) {
+    let RuleColumn { header, cells } = rows.columns[index].clone();
+    let mut converted = Cells::new(kind);
     for row in 0..rows.len() {
         let Some(value) = cells.get(row) else { continue };
-        let Some(Cast::Other(value)) = cast(value, kind) else { return };
-        output.put(row, value);
+        let Some(value) = cast_to_scalar(value, kind) else { return };
+        converted.put(row, value);
     }
-    output.fill_to(rows.len());
-    rows.replace(index, Column { kind, ..column }, Arc::new(output));
+    converted.fill_to(rows.len());
+    rows.replace_column(index, Column { kind, ..header }, Arc::new(converted));
 }
 
-/// Values of another type are read under a name with a suffix, so they do not count. Neither do series that other groups store.
+/// Whether a series has a stored value of the field's type. Values of another type are read under a
+/// name with a suffix, so they do not count. Neither do series that other replica groups store.
 fn has_stored_value(
     store: &Store,
     table: &Table,
-    tags: &[(String, String)],
+    tags: &Tags,
     field: &str,
 ) -> Result<bool, StoreError> {
-    let mut damaged =
-        |error: StoreError| tracing::warn!(%error, "types are checked without some earlier values");
+    let all_time = i64::MIN..=i64::MAX;
     let view =
-        store.tables().own().view_past_damage(&table.name, &(i64::MIN..=i64::MAX), &mut damaged)?;
+        store.tables().own().view_past_damage(&table.name, &all_time, &mut warn_of_damage)?;
     let Some(view) = view else { return Ok(false) };
-    let series = view.all_series().find(tags.iter().map(|(name, value)| (&**name, &**value)));
-    let field = view.fields().iter().position(|known| *known.name == *field);
-    if series.is_none() || field.is_none() {
+    let Some(series) = view.all_series().find(borrow_tags(tags)) else { return Ok(false) };
+    let Some(field) = view.fields().iter().position(|stored| *stored.name == *field) else {
         return Ok(false);
-    }
-    let want = Want { newest_first: true, ..Want::new(series.as_slice(), field.as_slice()) };
+    };
+
     let mut is_found = false;
-    let mut take = |_: u32, piece: &Piece<'_>| {
-        is_found |=
-            piece.cells[0].is_some_and(|cells| piece.rows.clone().any(|row| cells.has(row)));
+    let mut look_for_value = |_series: u32, piece: &Piece<'_>| {
+        if let Some(cells) = piece.cells[0] {
+            is_found |= piece.rows.clone().any(|row| cells.has(row));
+        }
         if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
-    view.read_past_damage(&want, &mut take, &mut |error| {
-        tracing::warn!(%error, "types are checked without some earlier values");
-    });
+    let series = [series];
+    let fields = [field];
+    let want = Want { newest_first: true, ..Want::new(&series, &fields) };
+    view.read_past_damage(&want, &mut look_for_value, &mut warn_of_damage);
     Ok(is_found)
+}
+
+fn warn_of_damage(error: impl Display) {
+    tracing::warn!(%error, "types are checked without some earlier values");
 }

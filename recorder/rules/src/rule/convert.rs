@@ -1,96 +1,123 @@
-//! `convert: {from: °F, to: °C}`, or `{factor: …, offset: …}`
+//! The rule `convert`, which changes the unit of numeric fields: `{from: °F, to: °C}`, or
+//! `{factor: 0.1, offset: -40}`. The results are always floats.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use tidewire_table::{Cells, Column, Kind, Values};
-use tidewire_yaml::{Problems, suggest};
+use tidewire_yaml::{Node, Problems, suggest};
 
-use super::{Action, Names, RuleSource, Step, number, other, text};
+use super::yaml::{number_or, parse_text};
+use super::{NamePatterns, RowStep, RuleAction, RuleRef, RuleSource, UnitEffect};
 use crate::quality::QualifiedFields;
-use crate::rows::{Rows, RuleRef};
-use crate::unit::{self, ConversionError, Linear};
+use crate::rows::RuleRows;
+use crate::unit::{self, ConversionError, LinearConversion};
 
 #[derive(Clone, Debug)]
-struct Convert {
-    fields: Names,
-    by: Linear,
-    to: Option<String>,
+struct ConvertRule {
+    fields: NamePatterns,
+    conversion: LinearConversion,
+    /// This is `None` for a conversion by factor and offset.
+    target_unit: Option<String>,
 }
 
-pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
-    let known = ["from", "to", "factor", "offset"];
-    let fields = problems.fields(given.node, "`convert`", &known)?;
-    let by = match (fields.get("from"), fields.get("to")) {
-        (Some(from), Some(to)) => {
-            let (one, other) = (text(from, "`from`", problems)?, text(to, "`to`", problems)?);
-            match unit::conversion(&one, &other) {
-                Ok(by) => by,
-                Err(unfit) => {
-                    let none = |name| format!("there is no unit `{name}`");
-                    let (node, name, what) = match unfit {
-                        ConversionError::From => (from, &one, none(&one)),
-                        ConversionError::To => (to, &other, none(&other)),
-                        ConversionError::Differ(a, b) => {
-                            (to, &other, format!("`{one}` is of {a}, and `{other}` of {b}"))
-                        }
-                    };
-                    let names = unit::names(Some(&one));
-                    problems.add(&node.span, what, suggest::remedy(name, &names));
-                    return None;
-                }
-            }
-        }
-        (None, None) if !fields.entries.is_empty() => {
-            let mut part = |name: &str, usual| {
-                fields
-                    .get(name)
-                    .map_or(Some(usual), |node| number(node, &format!("`{name}`"), problems))
-            };
-            Linear::new(part("factor", 1.0)?, part("offset", 0.0)?)
+pub(super) fn parse(source: &RuleSource<'_>, problems: &mut Problems) -> Option<RuleAction> {
+    let keys = problems.fields(source.node, "`convert`", &["from", "to", "factor", "offset"])?;
+    let conversion = match (keys.get("from"), keys.get("to")) {
+        (Some(from), Some(to)) => parse_units(from, to, problems)?,
+        (None, None) if !keys.entries.is_empty() => {
+            let factor = number_or(&keys, "factor", 1.0, problems)?;
+            let offset = number_or(&keys, "offset", 0.0, problems)?;
+            LinearConversion::new(factor, offset)
         }
         _ => {
             let remedy = "write `{from: °F, to: °C}`, or `{factor: 0.1, offset: -40}`";
-            problems.add(&given.node.span, "`convert` needs two units", remedy);
+            problems.add(&source.node.span, "`convert` needs two units", remedy);
             return None;
         }
     };
-    let to = fields.get("to").and_then(|to| text(to, "`to`", problems));
-    other(Convert { fields: given.fields.clone(), by, to })
+
+    let target_unit = keys.get("to").and_then(|node| parse_text(node, "`to`", problems));
+    let rule = ConvertRule { fields: source.field_patterns.clone(), conversion, target_unit };
+    Some(RuleAction::Rows(Box::new(rule)))
 }
 
-impl Step for Convert {
-    fn apply(&mut self, _: RuleRef, rows: &mut Rows) -> usize {
-        let mut changed = vec![false; rows.len()];
-        let mut output = Vec::new();
-        let qualified = QualifiedFields::of(rows);
-        for (index, (column, cells)) in rows.columns.iter().enumerate() {
-            if !self.fields.matches(qualified.owner(&column.name).unwrap_or(&column.name)) {
+fn parse_units(
+    from_node: &Node,
+    to_node: &Node,
+    problems: &mut Problems,
+) -> Option<LinearConversion> {
+    let from = parse_text(from_node, "`from`", problems)?;
+    let to = parse_text(to_node, "`to`", problems)?;
+    let remedy_for = |name: &str| suggest::remedy(name, &unit::suggestions(&from));
+    match unit::conversion(&from, &to) {
+        Ok(conversion) => return Some(conversion),
+        Err(ConversionError::UnknownSource) => {
+            problems.add(&from_node.span, format!("there is no unit `{from}`"), remedy_for(&from));
+        }
+        Err(ConversionError::UnknownTarget) => {
+            problems.add(&to_node.span, format!("there is no unit `{to}`"), remedy_for(&to));
+        }
+        Err(ConversionError::DifferentQuantities(from_quantity, to_quantity)) => {
+            let message = format!("`{from}` is of {from_quantity}, and `{to}` of {to_quantity}");
+            problems.add(&to_node.span, message, remedy_for(&to));
+        }
+    }
+    None
+}
+
+impl ConvertRule {
+    /// Returns `None` if the cells are not numbers.
+    fn convert(&self, cells: &Cells) -> Option<Cells> {
+        let convert = |value: f64| self.conversion.apply(value);
+        let floats = match &cells.values {
+            Values::Float(values) => values.iter().map(|value| convert(*value)).collect(),
+            Values::Integer(values) => values.iter().map(|value| convert(*value as f64)).collect(),
+            Values::Unsigned(values) => values.iter().map(|value| convert(*value as f64)).collect(),
+            Values::Boolean(_) | Values::Text(_) => return None,
+        };
+        Some(Cells { values: Values::Float(floats), valid: cells.valid.clone() })
+    }
+}
+
+impl RowStep for ConvertRule {
+    fn apply(&mut self, _: RuleRef, rows: &mut RuleRows) -> usize {
+        let qualified = QualifiedFields::find_in(rows);
+        let mut changed_rows = vec![false; rows.len()];
+        let mut converted = Vec::new();
+        for (index, column) in rows.columns.iter().enumerate() {
+            // The readings of bad quality in `x_bad` are converted with `x`.
+            let field = qualified.owner(column.name()).unwrap_or(column.name());
+            if !self.fields.matches(field) {
                 continue;
             }
-            let by = |value: f64| self.by.of(value);
-            let values: Vec<f64> = match &cells.values {
-                Values::Float(values) => values.iter().map(|value| by(*value)).collect(),
-                Values::Integer(values) => values.iter().map(|value| by(*value as f64)).collect(),
-                Values::Unsigned(values) => values.iter().map(|value| by(*value as f64)).collect(),
-                Values::Boolean(_) | Values::Text(_) => continue,
-            };
-            changed.iter_mut().enumerate().for_each(|(row, it)| *it |= cells.has(row));
-            let cells = Cells { values: Values::Float(values), valid: cells.valid.clone() };
-            output.push((column.kind, index, column.name.clone(), cells));
+            let Some(cells) = self.convert(&column.cells) else { continue };
+            for (row, is_changed) in changed_rows.iter_mut().enumerate() {
+                *is_changed |= cells.has(row);
+            }
+            converted.push((index, cells));
         }
-        // Converted integers merge into the float column, and their own column is removed.
-        output.sort_by_key(|(kind, index, ..)| (*kind != Kind::Float, std::cmp::Reverse(*index)));
-        for (_, index, name, cells) in output {
-            rows.replace(index, Column { name, kind: Kind::Float }, Arc::new(cells));
+
+        // Converted integers merge into their field's float column, so that must be replaced first.
+        // Merging removes their own column, so going backwards keeps the other indices valid.
+        converted.sort_by_key(|(index, _)| {
+            (rows.columns[*index].kind() != Kind::Float, Reverse(*index))
+        });
+        for (index, cells) in converted {
+            let name = rows.columns[index].header.name.clone();
+            rows.replace_column(index, Column { name, kind: Kind::Float }, Arc::new(cells));
         }
-        changed.iter().filter(|it| **it).count()
+        changed_rows.iter().filter(|is_changed| **is_changed).count()
     }
 
-    fn fresh_copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn RowStep> {
         Box::new(self.clone())
     }
 
-    fn unit(&self, field: &str) -> Option<Option<&str>> {
-        self.fields.matches(field).then_some(self.to.as_deref())
+    fn effect_on_unit(&self, field: &str) -> UnitEffect<'_> {
+        if !self.fields.matches(field) {
+            return UnitEffect::Unchanged;
+        }
+        self.target_unit.as_deref().map_or(UnitEffect::Scaled, UnitEffect::ConvertedTo)
     }
 }

@@ -1,26 +1,35 @@
-//! `derive: {power: voltage * current}`
+//! The rule `derive: {power: voltage * current}`, which computes fields from InfluxQL expressions.
+//!
+//! An expression can read fields and tags, including the fields that were derived before it. A row
+//! stays as it is if the result is null, as it is when an input is missing.
 
-use tidewire_influxql::{Calculation, Value as Cell};
+use tidewire_influxql::{Calculation, Value as QueryValue};
 use tidewire_table::{TIME, Value};
 use tidewire_yaml::Problems;
 
-use super::{Action, RuleSource, Step, other, pairs, text};
-use crate::rows::{MixedColumn, Rows, RuleRef};
+use super::yaml::{parse_pairs, parse_text};
+use super::{RowStep, RuleAction, RuleRef, RuleSource};
+use crate::cells::MixedColumn;
+use crate::rows::RuleRows;
 
 #[derive(Clone, Debug)]
-struct Derive(Vec<(String, Calculation)>);
+struct DeriveRule {
+    /// The name and the expression of each field.
+    fields: Vec<(String, Calculation)>,
+}
 
-pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
+pub(super) fn parse(source: &RuleSource<'_>, problems: &mut Problems) -> Option<RuleAction> {
     let mut fields = Vec::new();
-    let named = pairs(given.node, "`derive`", problems);
-    if named.is_empty() {
+    let definitions = parse_pairs(source.node, "`derive`", problems);
+    if definitions.is_empty() {
         problems.add(
-            &given.node.span,
+            &source.node.span,
             "`derive` has no field",
             "write `{power: voltage * current}`",
         );
     }
-    for (name, node) in named {
+
+    for (name, node) in definitions {
         if name.is_empty() || name == TIME {
             problems.add(
                 &node.span,
@@ -28,7 +37,7 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
                 "give it another name",
             );
         }
-        let Some(text) = text(&node, "an expression", problems) else { continue };
+        let Some(text) = parse_text(&node, "an expression", problems) else { continue };
         match Calculation::parse(&text) {
             Ok(calculation) => fields.push((name, calculation)),
             Err(error) => {
@@ -38,51 +47,60 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
             }
         }
     }
-    other(Derive(fields))
+    Some(RuleAction::Rows(Box::new(DeriveRule { fields })))
 }
 
-impl Step for Derive {
-    fn apply(&mut self, _: RuleRef, rows: &mut Rows) -> usize {
-        let mut changed = vec![false; rows.len()];
-        for (name, calculation) in &self.0 {
-            let series = rows.table.series.read().clone();
-            let named: Vec<_> = calculation.names().iter().map(|name| rows.named(name)).collect();
-            let (mut output, mut values) = (MixedColumn::default(), vec![Cell::Null; named.len()]);
-            for (row, changed) in changed.iter_mut().enumerate() {
-                for (value, named) in values.iter_mut().zip(&named) {
-                    *value = named.get(&series, rows.series[row], row).map_or(Cell::Null, cell);
-                }
-                let value = match calculation.value(&values) {
-                    Cell::Float(value) => Value::Float(value),
-                    Cell::Integer(value) => Value::Integer(value),
-                    Cell::Unsigned(value) => Value::Unsigned(value),
-                    Cell::Boolean(value) => Value::Boolean(value),
-                    Cell::Text(text) => {
-                        output.put(row, Value::Text(&text));
-                        *changed = true;
-                        continue;
-                    }
-                    Cell::Null | Cell::Time(_) => continue,
-                };
-                output.put(row, value);
-                *changed = true;
-            }
-            rows.overwrite(name, output.end(rows.len()), &[]);
+impl RowStep for DeriveRule {
+    fn apply(&mut self, _: RuleRef, rows: &mut RuleRows) -> usize {
+        let mut changed_rows = vec![false; rows.len()];
+        for (name, calculation) in &self.fields {
+            let results = calculate(calculation, rows, &mut changed_rows);
+            rows.overwrite(name, results, &[]);
         }
-        changed.iter().filter(|it| **it).count()
+        changed_rows.iter().filter(|is_changed| **is_changed).count()
     }
 
-    fn fresh_copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn RowStep> {
         Box::new(self.clone())
     }
 }
 
-fn cell(value: Value<'_>) -> Cell {
+/// Evaluates an expression for each row, and marks those with a result in `changed_rows`.
+fn calculate(calculation: &Calculation, rows: &RuleRows, changed_rows: &mut [bool]) -> MixedColumn {
+    let all_series = rows.table.series.read().clone();
+    let lookups: Vec<_> = calculation.names().iter().map(|name| rows.lookup(name)).collect();
+    let mut inputs = vec![QueryValue::Null; lookups.len()];
+    let mut results = MixedColumn::default();
+    for (row, is_changed) in changed_rows.iter_mut().enumerate() {
+        for (input, lookup) in inputs.iter_mut().zip(&lookups) {
+            let value = lookup.get(&all_series, rows.series[row], row);
+            *input = value.map_or(QueryValue::Null, to_query_value);
+        }
+        if let Some(result) = to_table_value(&calculation.value(&inputs)) {
+            results.put(row, result);
+            *is_changed = true;
+        }
+    }
+    results
+}
+
+fn to_table_value(value: &QueryValue) -> Option<Value<'_>> {
+    Some(match value {
+        QueryValue::Float(value) => Value::Float(*value),
+        QueryValue::Integer(value) => Value::Integer(*value),
+        QueryValue::Unsigned(value) => Value::Unsigned(*value),
+        QueryValue::Boolean(value) => Value::Boolean(*value),
+        QueryValue::Text(text) => Value::Text(text),
+        QueryValue::Null | QueryValue::Time(_) => return None,
+    })
+}
+
+fn to_query_value(value: Value<'_>) -> QueryValue {
     match value {
-        Value::Float(value) => Cell::Float(value),
-        Value::Integer(value) => Cell::Integer(value),
-        Value::Unsigned(value) => Cell::Unsigned(value),
-        Value::Boolean(value) => Cell::Boolean(value),
+        Value::Float(value) => QueryValue::Float(value),
+        Value::Integer(value) => QueryValue::Integer(value),
+        Value::Unsigned(value) => QueryValue::Unsigned(value),
+        Value::Boolean(value) => QueryValue::Boolean(value),
         Value::Text(text) => text.into(),
     }
 }

@@ -1,4 +1,8 @@
-//! The kinds of rules: one file for each, with its parser and its implementation.
+//! What a rule consists of, and the interfaces that each *kind* of rule implements.
+//!
+//! A rule has a target (tables or topics), an action such as `range`, and an `else` for what fails.
+//! Each kind of action has a module here, with a `parse` function that [`RULE_KINDS`] lists. A
+//! parsed action is a prototype: each table or topic works with a fresh copy, which may keep state.
 
 mod convert;
 mod derive;
@@ -8,19 +12,19 @@ mod rate;
 mod rename;
 mod schema;
 mod script;
+pub(crate) mod yaml;
 
 use std::rc::Rc;
 
 use tidewire_qos::names::matches;
 use tidewire_store::{DATABASE, TableName};
-use tidewire_yaml::{Node, Problems, suggest};
+use tidewire_yaml::{Node, Problems};
 
-use crate::bundle::Folder;
-use crate::rows::{Rows, RuleRef};
-use crate::samples::DecodedSample;
+use crate::bundle::FileResolver;
+use crate::decoded::DecodedSample;
+use crate::rows::RuleRows;
 
-pub(crate) use rate::{Rate, Rates};
-pub(crate) use schema::{Cast, cast};
+pub(crate) use rate::{RateLimit, RateTracker};
 
 /// What happens to a row that fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,29 +52,38 @@ pub(crate) const ON_FAILURE_NAMES: [(&str, OnFailure); 5] = [
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
     pub name: String,
-    pub of: Target,
+    pub target: RuleTarget,
     pub on_failure: OnFailure,
-    pub action: Action,
+    pub action: RuleAction,
+}
+
+/// What a running action needs to know of its rule in order to report failures.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RuleRef {
+    /// The index of the rule in its file.
+    pub index: usize,
+    pub on_failure: OnFailure,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Action {
+pub(crate) enum RuleAction {
     /// Checks rows as they will be stored, after all other rules.
-    Rate(Rate),
-    Other(Box<dyn Step>),
+    Rate(RateLimit),
+    /// Checks or changes rows, in the order of the file.
+    Rows(Box<dyn RowStep>),
     /// Checks samples of topics.
     Samples(Box<dyn SampleCheck>),
 }
 
 /// What a rule applies to.
 #[derive(Clone, Debug)]
-pub(crate) enum Target {
-    Tables(Names),
-    Topics(Names),
+pub(crate) enum RuleTarget {
+    Tables(NamePatterns),
+    Topics(NamePatterns),
 }
 
-impl Target {
-    /// Tables of other databases are matched with the database as a prefix.
+impl RuleTarget {
+    /// Outside the default database, a table is matched as `database.table`.
     pub fn matches_table(&self, table: &TableName) -> bool {
         match self {
             Self::Topics(_) => false,
@@ -85,15 +98,15 @@ impl Target {
 }
 
 /// Checks or changes the rows of one table. Each copy may cache results for its table's series.
-pub(crate) trait Step: std::fmt::Debug + Send + Sync {
-    /// Returns how many rows it has changed.
-    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize;
+pub(crate) trait RowStep: std::fmt::Debug + Send + Sync {
+    /// Returns how many rows it has changed. Failures are recorded in `rows`.
+    fn apply(&mut self, rule: RuleRef, rows: &mut RuleRows) -> usize;
 
     /// A copy without per-table state.
-    fn fresh_copy(&self) -> Box<dyn Step>;
+    fn fresh_copy(&self) -> Box<dyn RowStep>;
 
-    /// The table's name for the following rules.
-    fn renamed(&self) -> Option<&str> {
+    /// The name that the table has after this step, if the step renames it.
+    fn new_table_name(&self) -> Option<&str> {
         None
     }
 
@@ -102,13 +115,20 @@ pub(crate) trait Step: std::fmt::Debug + Send + Sync {
         Vec::new()
     }
 
-    /// If it converts this field: the resulting unit, where that is known.
-    fn unit(&self, _field: &str) -> Option<Option<&str>> {
-        None
+    fn effect_on_unit(&self, _field: &str) -> UnitEffect<'_> {
+        UnitEffect::Unchanged
     }
 }
 
-impl Clone for Box<dyn Step> {
+/// What a step does to the physical unit of a field.
+pub(crate) enum UnitEffect<'a> {
+    Unchanged,
+    /// The field is converted by a factor, so its unit is unknown.
+    Scaled,
+    ConvertedTo(&'a str),
+}
+
+impl Clone for Box<dyn RowStep> {
     fn clone(&self) -> Self {
         self.fresh_copy()
     }
@@ -118,13 +138,12 @@ impl Clone for Box<dyn Step> {
 pub(crate) trait SampleCheck: std::fmt::Debug + Send + Sync {
     fn check(&mut self, sample: &DecodedSample<'_>) -> Result<(), Rejection>;
 
-    /// Called for each sample that is recorded.
-    fn take(&mut self, sample: &DecodedSample<'_>) {
-        let _ = sample;
-    }
+    /// Is called once all rules have run, if the sample is going to be recorded.
+    fn on_recorded(&mut self, _sample: &DecodedSample<'_>) {}
 
-    /// Members that it refers to and that the type does not have.
-    fn unknown(&self, has: &dyn Fn(&str) -> bool) -> Vec<String>;
+    /// The names or patterns of the members that the rule refers to, so that unknown ones can be
+    /// reported.
+    fn member_names(&self) -> Vec<&str>;
 
     /// A copy without per-topic state.
     fn fresh_copy(&self) -> Box<dyn SampleCheck>;
@@ -146,89 +165,52 @@ pub(crate) enum Rejection {
 
 /// Names or patterns; an empty list matches all.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Names(pub Vec<String>);
+pub(crate) struct NamePatterns(pub Vec<String>);
 
-impl Names {
+impl NamePatterns {
     pub fn matches(&self, name: &str) -> bool {
-        self.0.is_empty() || self.0.iter().any(|known| matches(known, name))
+        self.0.is_empty() || self.0.iter().any(|pattern| matches(pattern, name))
     }
 
-    /// Those that match nothing.
-    pub fn unknown(&self, has: &dyn Fn(&str) -> bool) -> Vec<String> {
-        self.0.iter().filter(|name| !has(name)).cloned().collect()
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(String::as_str)
     }
 }
 
 /// The input of a rule's parser.
 pub(crate) struct RuleSource<'a> {
+    /// The value of the action's key, such as the `{max: 9}` of `range: {max: 9}`.
     pub node: &'a Rc<Node>,
-    /// Fields that the rule names.
-    pub fields: Names,
-    /// Whether it is for samples of topics.
-    pub of_topic: bool,
+    /// The rule's `field`.
+    pub field_patterns: NamePatterns,
+    /// Whether the rule has `topic`, and so applies to samples instead of rows.
+    pub is_for_topics: bool,
     /// Resolves referenced files.
-    pub folder: &'a Folder<'a>,
+    pub files: &'a FileResolver<'a>,
 }
 
-type Parser = fn(&RuleSource<'_>, &mut Problems) -> Option<Action>;
+pub(crate) struct RuleKind {
+    /// The key of the action in a rule.
+    pub key: &'static str,
+    /// Records any errors in the problems, and returns `None` if it cannot go on.
+    pub parse: fn(&RuleSource<'_>, &mut Problems) -> Option<RuleAction>,
+    /// Whether the rule's `field` selects what it applies to.
+    pub uses_field: bool,
+    /// Samples are recorded unchanged, so only kinds that need not change anything apply to them.
+    pub supports_topics: bool,
+}
 
-/// The kinds by their keys, and whether they use the rule's `field`.
-pub(crate) const KINDS: [(&str, Parser, bool); 8] = [
-    ("range", range::read, true),
-    ("rate", rate::read, true),
-    ("convert", convert::read, true),
-    ("rename", rename::read, false),
-    ("lookup", lookup::read, false),
-    ("derive", derive::read, false),
-    ("schema", schema::read, false),
-    ("script", script::read, false),
+pub(crate) const RULE_KINDS: [RuleKind; 8] = [
+    RuleKind { key: "range", parse: range::parse, uses_field: true, supports_topics: true },
+    RuleKind { key: "rate", parse: rate::parse, uses_field: true, supports_topics: true },
+    RuleKind { key: "convert", parse: convert::parse, uses_field: true, supports_topics: false },
+    RuleKind { key: "rename", parse: rename::parse, uses_field: false, supports_topics: false },
+    RuleKind { key: "lookup", parse: lookup::parse, uses_field: false, supports_topics: false },
+    RuleKind { key: "derive", parse: derive::parse, uses_field: false, supports_topics: false },
+    RuleKind { key: "schema", parse: schema::parse, uses_field: false, supports_topics: false },
+    RuleKind { key: "script", parse: script::parse, uses_field: false, supports_topics: true },
 ];
-
-/// The kinds that change nothing, and so can apply to topics.
-pub(crate) const READ_ONLY_KINDS: [&str; 3] = ["range", "rate", "script"];
-
-fn other(step: impl Step + 'static) -> Option<Action> {
-    Some(Action::Other(Box::new(step)))
-}
-
-fn number(node: &Node, what: &str, problems: &mut Problems) -> Option<f64> {
-    let text = &problems.scalar(node, what)?.text;
-    let number = text.trim().parse().ok().filter(|number: &f64| number.is_finite());
-    if number.is_none() {
-        problems.add(
-            &node.span,
-            format!("{what} must be a number, not `{text}`"),
-            "write it as 12.5",
-        );
-    }
-    number
-}
-
-fn text(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
-    problems.scalar(node, what).map(|scalar| scalar.text.clone())
-}
-
-/// Parses a map into names and values.
-fn pairs(node: &Node, what: &str, problems: &mut Problems) -> Vec<(String, Rc<Node>)> {
-    let fields = problems.map(node, what).map(|fields| fields.entries).unwrap_or_default();
-    fields.into_iter().map(|(key, node)| (key.text, node)).collect()
-}
-
-/// Parses one of some names, or reports an error with a suggestion.
-fn one_of<'a>(
-    node: &Node,
-    name: &str,
-    what: &str,
-    known: &[&'a str],
-    problems: &mut Problems,
-) -> Option<&'a str> {
-    let found = known.iter().find(|known| **known == name).copied();
-    if found.is_none() {
-        problems.add(
-            &node.span,
-            format!("there is no {what} `{name}`"),
-            suggest::remedy(name, known),
-        );
-    }
-    found
-}

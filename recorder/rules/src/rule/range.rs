@@ -1,40 +1,42 @@
-//! `range: {min: …, max: …}`
+//! The rule `range: {min: 0, max: 100}`, which fails numbers outside these inclusive bounds, and
+//! NaN. It applies to the rows of tables and to the samples of topics.
 
+use tidewire_table::{Cells, Values};
 use tidewire_yaml::Problems;
 
-use super::{Action, Names, Rejection, RuleSource, SampleCheck, Step, number, other};
-use crate::rows::{Rows, RuleRef, failing, numbers};
-use crate::samples::DecodedSample;
+use super::yaml::number_or;
+use super::{NamePatterns, Rejection, RowStep, RuleAction, RuleRef, RuleSource, SampleCheck};
+use crate::decoded::DecodedSample;
+use crate::rows::RuleRows;
 
 #[derive(Clone, Debug)]
-struct Range {
-    fields: Names,
+struct RangeRule {
+    fields: NamePatterns,
     min: f64,
     max: f64,
 }
 
-pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
-    let fields = problems.fields(given.node, "`range`", &["min", "max"])?;
-    let mut bound = |name: &str, usual: f64| {
-        fields.get(name).map_or(Some(usual), |node| number(node, &format!("`{name}`"), problems))
-    };
-    let (min, max) = (bound("min", f64::NEG_INFINITY)?, bound("max", f64::INFINITY)?);
+pub(super) fn parse(source: &RuleSource<'_>, problems: &mut Problems) -> Option<RuleAction> {
+    let keys = problems.fields(source.node, "`range`", &["min", "max"])?;
+    let min = number_or(&keys, "min", f64::NEG_INFINITY, problems)?;
+    let max = number_or(&keys, "max", f64::INFINITY, problems)?;
     if min > max {
-        let what = format!("no number is between {min} and {max}");
-        problems.add(&given.node.span, what, "swap `min` and `max`");
+        let message = format!("no number is between {min} and {max}");
+        problems.add(&source.node.span, message, "swap `min` and `max`");
     }
-    if fields.entries.is_empty() {
+    if keys.entries.is_empty() {
         problems.add(
-            &given.node.span,
+            &source.node.span,
             "`range` has no bounds",
             "write `{min: 0, max: 100}`, or one of them",
         );
     }
-    let range = Range { fields: given.fields.clone(), min, max };
-    if given.of_topic { Some(Action::Samples(Box::new(range))) } else { other(range) }
+
+    let rule = Box::new(RangeRule { fields: source.field_patterns.clone(), min, max });
+    Some(if source.is_for_topics { RuleAction::Samples(rule) } else { RuleAction::Rows(rule) })
 }
 
-impl Range {
+impl RangeRule {
     fn allows(&self, value: f64) -> bool {
         value >= self.min && value <= self.max
     }
@@ -43,42 +45,62 @@ impl Range {
     fn reason(&self, name: &str, value: f64) -> String {
         let Self { min, max, .. } = self;
         if value.is_nan() {
-            return format!("{name} is not a number");
+            format!("{name} is not a number")
+        } else if value < *min {
+            format!("{name} is {value}, below {min}")
+        } else {
+            format!("{name} is {value}, above {max}")
         }
-        let (side, bound) = if value < *min { ("below", min) } else { ("above", max) };
-        format!("{name} is {value}, {side} {bound}")
+    }
+
+    /// Returns the row and the value of each number that is out of range.
+    fn violations(&self, cells: &Cells) -> Vec<(usize, f64)> {
+        // A null row has a placeholder value. Most values pass, so only the others are tested for
+        // being null.
+        let violates = |(row, value): &(usize, f64)| !self.allows(*value) && cells.has(*row);
+        match &cells.values {
+            Values::Float(values) => values.iter().copied().enumerate().filter(violates).collect(),
+            Values::Integer(values) => {
+                values.iter().map(|value| *value as f64).enumerate().filter(violates).collect()
+            }
+            Values::Unsigned(values) => {
+                values.iter().map(|value| *value as f64).enumerate().filter(violates).collect()
+            }
+            Values::Boolean(_) | Values::Text(_) => Vec::new(),
+        }
     }
 }
 
-impl Step for Range {
-    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize {
-        for column in numbers(rows, &self.fields) {
-            let (named, cells) = rows.columns[column].clone();
-            for (row, value) in failing(&cells, |value| self.allows(value)) {
-                rows.fail(at, row, Some(column), self.reason(&named.name, value));
+impl RowStep for RangeRule {
+    fn apply(&mut self, rule: RuleRef, rows: &mut RuleRows) -> usize {
+        for column in rows.numeric_columns(&self.fields) {
+            for (row, value) in self.violations(&rows.columns[column].cells) {
+                let reason = self.reason(rows.columns[column].name(), value);
+                rows.fail(rule, row, Some(column), reason);
             }
         }
+        // Failures do not count as changed rows.
         0
     }
 
-    fn fresh_copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn RowStep> {
         Box::new(self.clone())
     }
 }
 
-impl SampleCheck for Range {
+impl SampleCheck for RangeRule {
     fn check(&mut self, sample: &DecodedSample<'_>) -> Result<(), Rejection> {
-        let mut invalid = None;
-        sample.numbers(&self.fields, &mut |name, value| {
-            if invalid.is_none() && !self.allows(value) {
-                invalid = Some(self.reason(name, value));
+        let mut first_reason = None;
+        sample.visit_numbers(&self.fields, &mut |name, value| {
+            if first_reason.is_none() && !self.allows(value) {
+                first_reason = Some(self.reason(name, value));
             }
         });
-        invalid.map_or(Ok(()), |why| Err(Rejection::Invalid(why)))
+        first_reason.map_or(Ok(()), |reason| Err(Rejection::Invalid(reason)))
     }
 
-    fn unknown(&self, has: &dyn Fn(&str) -> bool) -> Vec<String> {
-        self.fields.unknown(has)
+    fn member_names(&self) -> Vec<&str> {
+        self.fields.iter().collect()
     }
 
     fn fresh_copy(&self) -> Box<dyn SampleCheck> {

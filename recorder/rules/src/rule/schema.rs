@@ -1,31 +1,46 @@
-//! `schema: {tags: {site: string}, fields: {level: float}, others: keep}`
+//! The rule `schema: {tags: {site: string}, fields: {level: float}, others: keep}`.
+//!
+//! A declared field is converted to its type, and fails if that would lose something. A tag is
+//! always stored as a string, so it is only checked. `others` says what happens to undeclared tags
+//! and fields. A declared one may be missing.
 
 use std::sync::Arc;
 
 use tidewire_table::{Cells, Column, Kind, Value};
-use tidewire_yaml::Problems;
+use tidewire_yaml::{Fields, Node, Problems};
 
-use super::{Action, RuleSource, Step, other, pairs, text};
+use super::yaml::{parse_pairs, parse_text};
+use super::{RowStep, RuleAction, RuleRef, RuleSource};
+use crate::cast::{cast_to_scalar, cast_to_text, type_name};
+use crate::cells::rows_with_value;
 use crate::quality::QualifiedFields;
-use crate::rows::{Rows, RuleRef, SeriesCache, type_name};
+use crate::rows::{RuleColumn, RuleRows};
+use crate::series::{RetagCache, TagError, Tags};
 
 #[derive(Clone, Debug)]
-struct Schema {
-    tags: Vec<(String, Kind)>,
-    fields: Vec<(String, Kind)>,
-    others: Others,
-    known: SeriesCache,
+struct SchemaRule {
+    tags: Declarations,
+    fields: Declarations,
+    others: Undeclared,
+    retagged: RetagCache,
 }
+
+/// Names with their types.
+#[derive(Clone, Debug, Default)]
+struct Declarations(Vec<(String, Kind)>);
 
 /// What happens to undeclared tags and fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Others {
+enum Undeclared {
     Keep,
     Drop,
-    Refuse,
+    Fail,
 }
 
-const KINDS: [(&str, Kind); 4] = [
+const OTHERS_NAMES: [(&str, Undeclared); 3] =
+    [("keep", Undeclared::Keep), ("drop", Undeclared::Drop), ("quarantine", Undeclared::Fail)];
+
+const TYPE_NAMES: [(&str, Kind); 4] = [
     ("int", Kind::Integer),
     ("float", Kind::Float),
     ("string", Kind::Text),
@@ -45,192 +60,184 @@ const SYNONYMS: [(&str, &str); 9] = [
     ("unsigned", "int"),
 ];
 
-pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
-    let parts = problems.fields(given.node, "`schema`", &["tags", "fields", "others"])?;
-    let mut declared = |name: &str| {
-        let Some(node) = parts.get(name) else { return Vec::new() };
-        let mut all = Vec::new();
-        for (column, node) in pairs(node, &format!("`{name}`"), problems) {
-            let Some(kind) = text(&node, "a type", problems) else { continue };
-            if let Some((_, ours)) = SYNONYMS.iter().find(|(other, _)| *other == kind) {
-                let what = format!("there is no type `{kind}`");
-                problems.add(&node.span, what, format!("it is called `{ours}` here"));
-            } else if let Some(kind) = problems.choice(&kind, &node.span, "type", &KINDS) {
-                all.push((column, kind));
-            }
-        }
-        all
+pub(super) fn parse(source: &RuleSource<'_>, problems: &mut Problems) -> Option<RuleAction> {
+    let keys = problems.fields(source.node, "`schema`", &["tags", "fields", "others"])?;
+    let tags = Declarations::parse(&keys, "tags", problems);
+    let fields = Declarations::parse(&keys, "fields", problems);
+    let others = match keys.get("others") {
+        Some(node) => parse_others(node, problems),
+        None => Some(Undeclared::Keep),
     };
-    let (tags, fields) = (declared("tags"), declared("fields"));
-    let words = [("keep", Others::Keep), ("drop", Others::Drop), ("quarantine", Others::Refuse)];
-    let others = parts.get("others").map_or(Some(Others::Keep), |node| {
-        let text = text(node, "`others`", problems)?;
-        problems.choice(&text, &node.span, "way to treat other fields", &words)
-    });
+    // After another problem, the lists may only be empty because of that.
     if tags.is_empty() && fields.is_empty() && problems.is_empty() {
         let remedy = "write `{fields: {level: float}}`, with one of int, float, string, bool";
-        problems.add(&given.node.span, "`schema` declares nothing", remedy);
+        problems.add(&source.node.span, "`schema` declares nothing", remedy);
     }
-    other(Schema { tags, fields, others: others?, known: SeriesCache::new() })
+
+    let rule = SchemaRule { tags, fields, others: others?, retagged: RetagCache::default() };
+    Some(RuleAction::Rows(Box::new(rule)))
 }
 
-impl Step for Schema {
-    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize {
-        let Self { tags, fields, others, known } = self;
-        let mut changed = 0;
-        if !tags.is_empty() || *others != Others::Keep {
-            changed = rows.retag(at, known, |own| {
-                for (name, value) in own.iter_mut() {
-                    let Some((_, kind)) = tags.iter().find(|(declared, _)| declared == name) else {
-                        continue;
-                    };
-                    // Tags are stored as strings.
-                    if cast(Value::Text(value), *kind).is_none() {
-                        return Err(format!("the tag {name} is `{value}`, not {}", word(*kind)));
-                    }
-                }
-                let is_other = |name: &str| !tags.iter().any(|(declared, _)| declared == name);
-                match others {
-                    Others::Keep => {}
-                    Others::Drop => own.retain(|(name, _)| !is_other(name)),
-                    Others::Refuse => {
-                        if let Some((name, _)) = own.iter().find(|(name, _)| is_other(name)) {
-                            return Err(format!("the tag {name} is not declared"));
-                        }
-                    }
-                }
-                Ok(())
-            });
-        }
-        let columns: Vec<Column> = rows.columns.iter().map(|(column, _)| column.clone()).collect();
-        let qualified = QualifiedFields::of(rows);
-        for column in columns {
-            let Some(index) = rows.index_of(&column) else { continue };
-            let owner = qualified.owner(&column.name);
-            match fields.iter().find(|(declared, _)| **declared == *column.name) {
-                Some((_, kind)) if *kind == column.kind => {}
-                Some((_, kind)) => changed = changed.max(convert(at, rows, index, *kind)),
-                None if *others == Others::Keep => {}
-                None if fields.iter().any(|(declared, _)| Some(&**declared) == owner) => {}
-                None if *others == Others::Drop => {
-                    let (_, cells) = rows.columns.remove(index);
-                    changed = changed.max((0..rows.len()).filter(|row| cells.has(*row)).count());
-                }
-                None => {
-                    let cells = rows.columns[index].1.clone();
-                    for row in (0..rows.len()).filter(|row| cells.has(*row)) {
-                        rows.fail(at, row, Some(index), format!("{} is not declared", column.name));
-                    }
-                }
+fn parse_others(node: &Node, problems: &mut Problems) -> Option<Undeclared> {
+    let text = parse_text(node, "`others`", problems)?;
+    problems.choice(&text, &node.span, "way to treat other fields", &OTHERS_NAMES)
+}
+
+fn parse_type(node: &Node, problems: &mut Problems) -> Option<Kind> {
+    let name = parse_text(node, "a type", problems)?;
+    if let Some((_, our_name)) = SYNONYMS.iter().find(|(synonym, _)| *synonym == name) {
+        let message = format!("there is no type `{name}`");
+        problems.add(&node.span, message, format!("it is called `{our_name}` here"));
+        return None;
+    }
+    problems.choice(&name, &node.span, "type", &TYPE_NAMES)
+}
+
+impl Declarations {
+    fn parse(keys: &Fields, key: &str, problems: &mut Problems) -> Self {
+        let Some(map) = keys.get(key) else { return Self::default() };
+        let mut declared = Vec::new();
+        for (name, node) in parse_pairs(map, &format!("`{key}`"), problems) {
+            if let Some(kind) = parse_type(&node, problems) {
+                declared.push((name, kind));
             }
+        }
+        Self(declared)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn kind_of(&self, name: &str) -> Option<Kind> {
+        self.0.iter().find(|(declared, _)| declared == name).map(|(_, kind)| *kind)
+    }
+
+    fn contains(&self, name: &str) -> bool {
+        self.kind_of(name).is_some()
+    }
+}
+
+impl RowStep for SchemaRule {
+    /// The count of changed rows is that of the tags or of one column, whichever is largest.
+    fn apply(&mut self, rule: RuleRef, rows: &mut RuleRows) -> usize {
+        let mut changed = 0;
+        if !self.tags.is_empty() || self.others != Undeclared::Keep {
+            changed = rows
+                .retag(rule, &mut self.retagged, |tags| check_tags(tags, &self.tags, self.others));
+        }
+
+        // Columns are merged and removed on the way, so each is looked up when its turn comes.
+        let headers: Vec<Column> =
+            rows.columns.iter().map(|column| column.header.clone()).collect();
+        let qualified = QualifiedFields::find_in(rows);
+        for header in headers {
+            let Some(index) = rows.index_of(&header) else { continue };
+            // The fields `x_bad` and `x_quality` count as declared with `x`.
+            let is_companion =
+                qualified.owner(&header.name).is_some_and(|owner| self.fields.contains(owner));
+            let changed_in_column = match self.fields.kind_of(&header.name) {
+                Some(kind) if kind == header.kind => continue,
+                Some(kind) => convert_column(rule, rows, index, kind),
+                None if is_companion => continue,
+                None => treat_undeclared(rule, rows, index, self.others),
+            };
+            changed = changed.max(changed_in_column);
         }
         changed
     }
 
-    fn fresh_copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn RowStep> {
         Box::new(self.clone())
     }
 }
 
-/// Converts a column to another type. Values that cannot be converted losslessly fail, and stay in the old column.
-fn convert(at: RuleRef, rows: &mut Rows, index: usize, kind: Kind) -> usize {
-    let (column, cells) = rows.columns[index].clone();
-    let (mut output, mut left) = (Cells::new(kind), vec![false; rows.len()]);
-    let mut changed = 0;
-    for (row, left) in left.iter_mut().enumerate() {
-        let Some(value) = cells.get(row) else { continue };
-        match cast(value, kind) {
-            Some(Cast::Other(value)) => output.put(row, value),
-            Some(Cast::Text(text)) => output.put(row, Value::Text(&text)),
-            None => {
-                *left = true;
-                let value = match value {
-                    Value::Text(text) => format!("`{text}`"),
-                    Value::Float(value) => value.to_string(),
-                    Value::Integer(value) => value.to_string(),
-                    Value::Unsigned(value) => value.to_string(),
-                    Value::Boolean(value) => value.to_string(),
-                };
-                let reason = format!("{} is {value}, not {}", column.name, word(kind));
-                rows.fail(at, row, Some(index), reason);
-                continue;
+fn check_tags(
+    tags: &mut Tags,
+    declared: &Declarations,
+    others: Undeclared,
+) -> Result<(), TagError> {
+    for (name, value) in tags.iter() {
+        let Some(kind) = declared.kind_of(name) else { continue };
+        if kind != Kind::Text && cast_to_scalar(Value::Text(value), kind).is_none() {
+            let expected = describe_type(kind);
+            return Err(TagError::WrongType { tag: name.clone(), value: value.clone(), expected });
+        }
+    }
+
+    match others {
+        Undeclared::Keep => {}
+        Undeclared::Drop => tags.retain(|(name, _)| declared.contains(name)),
+        Undeclared::Fail => {
+            if let Some((name, _)) = tags.iter().find(|(name, _)| !declared.contains(name)) {
+                return Err(TagError::Undeclared { tag: name.clone() });
             }
         }
-        changed += 1;
     }
-    // Cleared values stay cleared.
-    let is_left = |row: usize| left[row] && !rows.removed[row] && rows.columns[index].1.has(row);
-    let valid: Vec<bool> = (0..rows.len()).map(is_left).collect();
-    output.fill_to(rows.len());
-    let column = Column { kind, ..column };
-    if valid.contains(&true) {
-        Arc::make_mut(&mut rows.columns[index].1).valid = Some(valid);
-        rows.put(column, output);
-    } else {
-        rows.replace(index, column, Arc::new(output));
-    }
-    changed
+    Ok(())
 }
 
-fn word(kind: Kind) -> &'static str {
+/// Keeps, drops or fails an undeclared column. Returns how many rows have changed.
+fn treat_undeclared(rule: RuleRef, rows: &mut RuleRows, index: usize, others: Undeclared) -> usize {
+    match others {
+        Undeclared::Keep => 0,
+        Undeclared::Drop => {
+            let column = rows.columns.remove(index);
+            rows_with_value(&column.cells).count()
+        }
+        Undeclared::Fail => {
+            let column = rows.columns[index].clone();
+            for row in rows_with_value(&column.cells) {
+                rows.fail(rule, row, Some(index), format!("{} is not declared", column.name()));
+            }
+            0
+        }
+    }
+}
+
+/// Converts a column to another type, and returns how many values were converted. The others fail.
+fn convert_column(rule: RuleRef, rows: &mut RuleRows, index: usize, kind: Kind) -> usize {
+    let RuleColumn { header, cells } = rows.columns[index].clone();
+    let mut converted = Cells::new(kind);
+    let mut converted_count = 0;
+    let mut stays_in_old_column = vec![false; rows.len()];
+    for (row, stays) in stays_in_old_column.iter_mut().enumerate() {
+        let Some(value) = cells.get(row) else { continue };
+        if kind == Kind::Text {
+            converted.put(row, Value::Text(&cast_to_text(value)));
+            converted_count += 1;
+        } else if let Some(value) = cast_to_scalar(value, kind) {
+            converted.put(row, value);
+            converted_count += 1;
+        } else {
+            rows.fail(rule, row, Some(index), mismatch_reason(&header.name, value, kind));
+            // With `else: flag` or `keep`, the value is neither removed nor cleared.
+            *stays = !rows.removed[row] && rows.columns[index].cells.has(row);
+        }
+    }
+
+    converted.fill_to(rows.len());
+    let new_header = Column { kind, ..header };
+    if stays_in_old_column.contains(&true) {
+        Arc::make_mut(&mut rows.columns[index].cells).valid = Some(stays_in_old_column);
+        rows.add_column(new_header, Arc::new(converted));
+    } else {
+        rows.replace_column(index, new_header, Arc::new(converted));
+    }
+    converted_count
+}
+
+fn mismatch_reason(field: &str, value: Value<'_>, expected: Kind) -> String {
+    let shown = match value {
+        Value::Text(text) => format!("`{text}`"),
+        other => cast_to_text(other),
+    };
+    format!("{field} is {shown}, not {}", describe_type(expected))
+}
+
+fn describe_type(kind: Kind) -> &'static str {
     match kind {
         Kind::Integer | Kind::Unsigned => "an integer",
         other => type_name(other),
     }
-}
-
-pub(crate) enum Cast {
-    Text(String),
-    Other(Value<'static>),
-}
-
-/// Beyond it, not every integer is exactly representable as a float.
-const MAX_EXACT_INTEGER: i64 = 1 << 53;
-
-/// Converts a value, if the conversion is reversible.
-pub(crate) fn cast(value: Value<'_>, to: Kind) -> Option<Cast> {
-    let whole = |value: f64| value.fract() == 0.0 && value.abs() <= MAX_EXACT_INTEGER as f64;
-    let float = |value: f64| match to {
-        Kind::Float => Some(Value::Float(value)),
-        Kind::Integer if whole(value) => Some(Value::Integer(value as i64)),
-        Kind::Unsigned if whole(value) && value >= 0.0 => Some(Value::Unsigned(value as u64)),
-        Kind::Boolean if value == 0.0 || value == 1.0 => Some(Value::Boolean(value == 1.0)),
-        _ => None,
-    };
-    let integer = |value: i64| match to {
-        Kind::Integer => Some(Value::Integer(value)),
-        Kind::Unsigned => u64::try_from(value).ok().map(Value::Unsigned),
-        _ if value.unsigned_abs() <= MAX_EXACT_INTEGER as u64 => float(value as f64),
-        _ => None,
-    };
-    if to == Kind::Text {
-        return Some(Cast::Text(match value {
-            Value::Text(text) => text.to_owned(),
-            Value::Float(value) => value.to_string(),
-            Value::Integer(value) => value.to_string(),
-            Value::Unsigned(value) => value.to_string(),
-            Value::Boolean(value) => value.to_string(),
-        }));
-    }
-    let output = match value {
-        Value::Float(value) => float(value),
-        Value::Integer(value) => integer(value),
-        Value::Unsigned(value) => integer(i64::try_from(value).ok()?),
-        Value::Boolean(value) if to == Kind::Boolean => Some(Value::Boolean(value)),
-        Value::Boolean(value) => integer(value.into()),
-        Value::Text(text) => {
-            let text = text.trim();
-            if to == Kind::Boolean && text.eq_ignore_ascii_case("true") {
-                Some(Value::Boolean(true))
-            } else if to == Kind::Boolean && text.eq_ignore_ascii_case("false") {
-                Some(Value::Boolean(false))
-            } else if let Ok(value) = text.parse::<i64>() {
-                integer(value)
-            } else {
-                // `inf` and `nan` do not count as numbers.
-                text.parse::<f64>().ok().filter(|value| value.is_finite()).and_then(float)
-            }
-        }
-    };
-    output.map(Cast::Other)
 }

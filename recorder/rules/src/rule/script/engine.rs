@@ -1,4 +1,8 @@
-//! The Rhai sandbox: its functions and its limits.
+//! The sandbox in which the Rhai scripts of rules run: its functions and its limits.
+//!
+//! A script runs for each row on the write path, so it must be quick and cannot reach the outside.
+//! Rhai's unit value `()` stands for a missing value. A function that is added here must also be
+//! listed in `scan.rs`, or scripts that call it are rejected.
 
 use rhai::packages::{
     ArithmeticPackage, BasicArrayPackage, BasicFnPackage, BasicIteratorPackage, BasicMapPackage,
@@ -7,20 +11,24 @@ use rhai::packages::{
 };
 use rhai::{Dynamic, Engine, EvalAltResult, Position};
 
-/// Per row: about a millisecond.
+/// The limit for one row, which amounts to about a millisecond.
 pub const MAX_OPERATIONS: u64 = 10_000;
 
 pub const MAX_STRING_BYTES: usize = 64 << 10;
 
-/// Of a list or a map.
+/// The limit on the items of a list or a map, and on the number of variables.
 pub const MAX_COLLECTION_LEN: usize = 1000;
 
 pub const MAX_CALL_DEPTH: usize = 16;
 
-type Calculate = fn(f64) -> f64;
+/// How deeply expressions may nest at the top level of a script, and within its functions.
+const MAX_EXPRESSION_DEPTH: usize = 64;
+const MAX_FUNCTION_EXPRESSION_DEPTH: usize = 32;
+
+type MathFunction = fn(f64) -> f64;
 
 /// Rhai defines these for floats only.
-const MATH: [(&str, Calculate); 10] = [
+const MATH: [(&str, MathFunction); 10] = [
     ("sqrt", f64::sqrt),
     ("exp", f64::exp),
     ("ln", f64::ln),
@@ -34,7 +42,7 @@ const MATH: [(&str, Calculate); 10] = [
 ];
 
 /// An engine without any blocking function or access to the outside.
-pub fn engine() -> Engine {
+pub fn sandboxed_engine() -> Engine {
     let mut engine = Engine::new_raw();
     ArithmeticPackage::new().register_into_engine(&mut engine);
     BasicArrayPackage::new().register_into_engine(&mut engine);
@@ -46,6 +54,7 @@ pub fn engine() -> Engine {
     BitFieldPackage::new().register_into_engine(&mut engine);
     LogicPackage::new().register_into_engine(&mut engine);
     MoreStringPackage::new().register_into_engine(&mut engine);
+
     engine
         .set_max_operations(MAX_OPERATIONS)
         .set_max_string_size(MAX_STRING_BYTES)
@@ -53,23 +62,25 @@ pub fn engine() -> Engine {
         .set_max_map_size(MAX_COLLECTION_LEN)
         .set_max_variables(MAX_COLLECTION_LEN)
         .set_max_call_levels(MAX_CALL_DEPTH)
-        .set_max_expr_depths(64, 32)
+        .set_max_expr_depths(MAX_EXPRESSION_DEPTH, MAX_FUNCTION_EXPRESSION_DEPTH)
         .disable_symbol("eval")
-        // It would truncate the quotient of integers.
+        // Only `/` is rewritten as a float division, so this would truncate a quotient.
         .disable_symbol("/=");
-    calculate_as_rules_do(&mut engine);
-    engine.register_fn("drop", || ends(Dynamic::UNIT));
-    engine.register_fn("fail", |reason: &str| ends(reason.into()));
+
+    register_arithmetic(&mut engine);
+    engine.register_fn("drop", || terminate(Dynamic::UNIT));
+    engine.register_fn("fail", |reason: &str| terminate(reason.into()));
     engine
 }
 
 /// Aborts a script. Without a reason, the row is dropped.
-fn ends(reason: Dynamic) -> Result<(), Box<EvalAltResult>> {
+fn terminate(reason: Dynamic) -> Result<(), Box<EvalAltResult>> {
     Err(EvalAltResult::ErrorTerminated(reason, Position::NONE).into())
 }
 
-/// As in `derive`, what is calculated from a missing value is missing, too.
-fn calculate_as_rules_do(engine: &mut Engine) {
+/// Makes scripts calculate like the rule `derive`: what is calculated from a missing value is
+/// missing, too, and the [`MATH`] functions accept integers.
+fn register_arithmetic(engine: &mut Engine) {
     for operator in ["+", "-", "*", "/", "%", "**"] {
         engine.register_fn(operator, |(): (), (): ()| ());
         engine.register_fn(operator, |(): (), _: f64| ());

@@ -1,6 +1,12 @@
-//! `script: |`, or `script: {file: …}`: a few lines in Rhai for what no other rule does
+//! The rule `script`: a few lines of Rhai for what no other rule does, inline or as `{file: …}`.
+//!
+//! A script sees fields and tags as variables. `program` compiles it, with the help of `scan`, for
+//! the sandbox in `engine`. `rows` and `samples` run it for each row or sample. This file parses
+//! the rule, and has the circuit breaker that both use.
 
+mod changes;
 mod engine;
+mod memo;
 mod program;
 mod rows;
 mod samples;
@@ -8,21 +14,20 @@ mod scan;
 
 use std::sync::Arc;
 
-use rhai::{Dynamic, Map};
-use tidewire_yaml::{Node, Problems, Source, Span, Unreadable, Value};
+use tidewire_yaml::{Problems, Source, Span, Unreadable, Value};
 
-use super::{Action, RuleSource, other, text};
-use program::{Program, Stop};
+use super::yaml::parse_text;
+use super::{RuleAction, RuleSource};
+use program::{Program, ScriptStop};
+use rows::RowScript;
+use samples::SampleScript;
 
-/// The variables of a script beside the row's fields and tags.
+// A script has these variables beside the row's fields and tags.
 const TIME: &str = "time";
 const TABLE: &str = "table";
 const FIELDS: &str = "fields";
 const TAGS: &str = "tags";
 const MEMO: &str = "memo";
-
-/// Values that a script may keep for the next row of a series. A string counts as one for each 16 bytes.
-const MAX_MEMO_VALUES: usize = 256;
 
 /// After this many consecutive rows that exceed a limit, the script is suspended.
 const BREAKER_THRESHOLD: u32 = 10;
@@ -30,108 +35,99 @@ const BREAKER_THRESHOLD: u32 = 10;
 /// While it is suspended, it runs for one in this many rows.
 const BREAKER_PROBE_INTERVAL: u32 = 1000;
 
-/// Maps a line and column of a script to a span in its file.
-type SpanOf<'a> = Box<dyn Fn(usize, usize) -> Span + 'a>;
+pub(super) fn parse(source: &RuleSource<'_>, problems: &mut Problems) -> Option<RuleAction> {
+    if let Value::Scalar(inline) = &source.node.value {
+        let span_at = |line, column| source.node.place(line, column, 1);
+        return compile(&inline.text, &span_at, source.is_for_topics, problems);
+    }
 
-pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
-    let (source, file);
-    let (script, span_of): (&str, SpanOf<'_>) = match &given.node.value {
-        Value::Scalar(scalar) => {
-            let node: &Node = given.node;
-            (&scalar.text, Box::new(|line, column| node.place(line, column, 1)))
+    let file = read_script_file(source, problems)?;
+    let span_at = |line, column| Span::new(&file, line, column, 1);
+    compile(&file.text, &span_at, source.is_for_topics, problems)
+}
+
+fn read_script_file(source: &RuleSource<'_>, problems: &mut Problems) -> Option<Arc<Source>> {
+    let keys = problems.fields(source.node, "`script`", &["file"])?;
+    let Some(node) = keys.get("file") else {
+        let remedy = "write the script itself, after `script: |`, or `{file: clean.rhai}`";
+        problems.add(&source.node.span, "`script` has no file", remedy);
+        return None;
+    };
+
+    let path = source.files.resolve(&parse_text(node, "`file`", problems)?);
+    match Source::read(&path) {
+        Ok(file) => return Some(file),
+        Err(Unreadable::System(error)) => {
+            let remedy = "give the path of a script, relative to the folder of this file";
+            problems.add(&node.span, format!("{}: {error}", path.display()), remedy);
         }
-        _ => {
-            let keys = problems.fields(given.node, "`script`", &["file"])?;
-            let Some(node) = keys.get("file") else {
-                let remedy = "write the script itself, after `script: |`, or `{file: clean.rhai}`";
-                problems.add(&given.node.span, "`script` has no file", remedy);
-                return None;
-            };
-            file = given.folder.join(text(node, "`file`", problems)?);
-            source = match Source::read(&file) {
-                Ok(source) => source,
-                Err(Unreadable::System(error)) => {
-                    let remedy = "give the path of a script, relative to the folder of this file";
-                    problems.add(&node.span, format!("{}: {error}", file.display()), remedy);
-                    return None;
-                }
-                Err(Unreadable::Text(problem)) => {
-                    problems.extend([*problem]);
-                    return None;
-                }
-            };
-            (&source.text, Box::new(|line, column| Span::new(&source, line, column, 1)))
+        Err(Unreadable::Text(problem)) => problems.extend([*problem]),
+    }
+    None
+}
+
+/// Compiles a script. `span_at` maps a line and a column of it to the place in its file.
+fn compile(
+    script: &str,
+    span_at: &dyn Fn(usize, usize) -> Span,
+    is_for_topics: bool,
+    problems: &mut Problems,
+) -> Option<RuleAction> {
+    // Samples are recorded unchanged, so a script for topics may only write to its memo.
+    let is_read_only = |name: &str| if is_for_topics { name != MEMO } else { name == TABLE };
+    let program = match Program::compile(script, is_read_only, |line| span_at(line, 1).line) {
+        Ok(program) => Arc::new(program),
+        Err(error) => {
+            problems.add(&span_at(error.line, error.column), error.message, error.remedy);
+            return None;
         }
     };
-    let is_fixed = |name: &str| name == TABLE || given.of_topic && name != MEMO;
-    match Program::new(script, is_fixed, |line| span_of(line, 1).line).map(Arc::new) {
-        Ok(program) if given.of_topic => {
-            Some(Action::Samples(Box::new(samples::Script::new(program))))
-        }
-        Ok(program) => other(rows::Script::new(program)),
-        Err(failure) => {
-            problems.add(&span_of(failure.line, failure.column), failure.what, failure.remedy);
-            None
-        }
+    if is_for_topics {
+        Some(RuleAction::Samples(Box::new(SampleScript::new(program))))
+    } else {
+        Some(RuleAction::Rows(Box::new(RowScript::new(program))))
     }
 }
 
-/// Suspends a script that keeps exceeding its limits.
+/// Suspends a script that keeps exceeding its limits, since each such run holds up the write. Rows
+/// then fail without a run, until an occasional probe stays within the limits.
 #[derive(Clone, Debug, Default)]
 struct CircuitBreaker {
-    /// Rows since it last ran to completion.
-    rows: u32,
-    why: String,
+    /// Counts runs over a limit and suspended rows, since the last run within the limits.
+    strikes: u32,
+    /// The limit that has suspended the script.
+    reason: String,
 }
 
 impl CircuitBreaker {
-    /// Why the script is skipped for this row, if it is.
-    fn skips(&mut self) -> Option<String> {
-        if self.rows < BREAKER_THRESHOLD {
+    /// Is called once before each row. Returns why the script is skipped for it, if it is.
+    fn skip_reason(&mut self) -> Option<String> {
+        if self.strikes < BREAKER_THRESHOLD {
             return None;
         }
-        self.rows = self.rows.wrapping_add(1).max(BREAKER_THRESHOLD);
-        (!self.rows.is_multiple_of(BREAKER_PROBE_INTERVAL))
-            .then(|| format!("not tried, since for the rows before it {}", self.why))
+        // The script stays suspended when the count wraps around.
+        self.strikes = self.strikes.wrapping_add(1).max(BREAKER_THRESHOLD);
+        let is_probe = self.strikes.is_multiple_of(BREAKER_PROBE_INTERVAL);
+        if is_probe {
+            return None;
+        }
+        Some(format!("not tried, since for the rows before it {}", self.reason))
     }
 
     /// Records the outcome of a run.
-    fn note(&mut self, end: &Result<(), Stop>, table: &str) {
-        let Err(Stop::Limit(why)) = end else {
-            self.rows = 0;
+    fn record(&mut self, outcome: &Result<(), ScriptStop>, table: &str) {
+        let Err(ScriptStop::Limit(reason)) = outcome else {
+            self.strikes = 0;
             return;
         };
-        self.rows = self.rows.saturating_add(1);
-        if self.rows == BREAKER_THRESHOLD {
+        self.strikes = self.strikes.saturating_add(1);
+        if self.strikes == BREAKER_THRESHOLD {
             tracing::warn!(
                 table,
-                "a script has exceeded its limits for {BREAKER_THRESHOLD} consecutive rows, and runs for one row in {BREAKER_PROBE_INTERVAL} from now on: {why}"
+                "a script has exceeded its limits for {BREAKER_THRESHOLD} consecutive rows, and \
+                 runs for one row in {BREAKER_PROBE_INTERVAL} from now on: {reason}"
             );
-            self.why.clone_from(why);
+            self.reason.clone_from(reason);
         }
     }
-}
-
-/// Checks the size of a script's memo.
-fn kept(memo: Map) -> Result<Map, Stop> {
-    match memo.values().map(weight).sum::<usize>() {
-        ..=MAX_MEMO_VALUES => Ok(memo),
-        _ => Err(Stop::Limit(format!(
-            "the script keeps more than {MAX_MEMO_VALUES} values in `{MEMO}`"
-        ))),
-    }
-}
-
-fn no_map() -> Result<Map, Stop> {
-    Err(Stop::Broken(format!("`{MEMO}` is a map: write `{MEMO}.level = level`")))
-}
-
-fn weight(value: &Dynamic) -> usize {
-    if let Ok(list) = value.as_array_ref() {
-        return 1 + list.iter().map(weight).sum::<usize>();
-    }
-    if let Ok(map) = value.as_map_ref() {
-        return 1 + map.values().map(weight).sum::<usize>();
-    }
-    1 + value.as_immutable_string_ref().map_or(0, |text| text.len() / 16)
 }

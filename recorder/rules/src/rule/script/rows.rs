@@ -1,322 +1,257 @@
-//! Runs a script on the rows of a table.
+//! Runs a script on each row of a table.
+//!
+//! Each variable that the script uses without declaring it is *bound* to a part of the row. It is
+//! filled before the run, and compared with its old value afterwards. The differences are
+//! collected, and applied to the columns once all rows have run.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rhai::{Dynamic, Map, Scope};
 use tidewire_table::{Series, Value};
 
-use super::program::{Program, Stop};
-use super::{CircuitBreaker, FIELDS, MEMO, TABLE, TAGS, TIME, kept, no_map};
-use crate::rows::{MixedColumn, Rows, RuleRef, ValueLookup, tags};
-use crate::rule::Step;
+use super::changes::{AssignmentError, RowChanges, is_same_scalar};
+use super::memo::run_with_memo;
+use super::program::{Program, ScriptStop};
+use super::{CircuitBreaker, FIELDS, MEMO, TABLE, TAGS, TIME};
+use crate::rows::{RuleRows, ValueLookup};
+use crate::rule::{RowStep, RuleRef};
+use crate::series::present_tags;
 
 #[derive(Clone, Debug)]
-pub(super) struct Script {
+pub(super) struct RowScript {
     program: Arc<Program>,
-    /// The memo of each series, by ID.
+    /// The map that the script keeps between the rows of each series, by series ID.
     memos: Vec<Map>,
     breaker: CircuitBreaker,
 }
 
-/// What a variable is bound to.
+struct Variable<'p> {
+    name: &'p str,
+    binding: Binding,
+    /// The value before the current run.
+    initial: Dynamic,
+}
+
 enum Binding {
     Time,
     Table,
+    /// A map of all fields.
     Fields,
+    /// A map of all tags.
     Tags,
     Memo,
-    Value(ValueLookup),
+    /// The field or the tag with the variable's name.
+    Named(ValueLookup),
 }
 
-/// New values of a field, by row.
-type Values = Vec<(usize, Dynamic)>;
-
-/// What a script has changed.
-#[derive(Default)]
-struct Changes {
-    fields: BTreeMap<String, Values>,
-    /// Row by row.
-    tags: Vec<(usize, String, Dynamic)>,
-    times: Vec<(usize, i64)>,
+/// The state of running a script on one batch of rows.
+struct BatchRun<'p> {
+    variables: Vec<Variable<'p>>,
+    /// The values of the variables. It is reused from row to row.
+    scope: Scope<'static>,
+    changes: RowChanges,
+    changed_rows: usize,
 }
 
-impl Script {
+impl RowScript {
     pub fn new(program: Arc<Program>) -> Self {
         Self { program, memos: Vec::new(), breaker: CircuitBreaker::default() }
     }
 }
 
-impl Step for Script {
-    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize {
+impl RowStep for RowScript {
+    fn apply(&mut self, rule: RuleRef, rows: &mut RuleRows) -> usize {
         let Self { program, memos, breaker } = self;
-        let series = rows.table.series.read().clone();
-        let bindings: Vec<Binding> =
-            program.names.iter().map(|name| Binding::of(name, rows)).collect();
-        let (mut scope, mut changes) = (Scope::new(), Changes::default());
-        for name in &program.names {
-            scope.push_dynamic(name.as_str(), Dynamic::UNIT);
-        }
-        let (mut before, mut changed) = (vec![Dynamic::UNIT; bindings.len()], 0);
+        let all_series = rows.table.series.read().clone();
+        let mut run = BatchRun::new(program, rows);
         for row in 0..rows.len() {
             if rows.removed[row] {
                 continue;
             }
-            if let Some(why) = breaker.skips() {
-                rows.fail(at, row, None, why);
+            if let Some(reason) = breaker.skip_reason() {
+                rows.fail(rule, row, None, reason);
                 continue;
             }
-            let index = rows.series[row] as usize;
-            for ((name, bindings), before) in program.names.iter().zip(&bindings).zip(&mut before) {
-                let Some(value) = scope.get_mut(name) else { continue };
-                if let Binding::Memo = bindings {
-                    memos.resize(memos.len().max(index + 1), Map::new());
-                    *value = std::mem::take(&mut memos[index]).into();
-                    continue;
-                }
-                *value = bindings.value(rows, row, &series);
-                before.clone_from(value);
-            }
-            let mut end = program.run(&mut scope);
-            // The script's own declarations may shadow the variables.
-            scope.rewind(bindings.len());
-            if let Some(memo) = scope.get_mut(MEMO).filter(|_| memos.len() > index) {
-                match std::mem::take(memo).try_cast().map_or_else(no_map, kept) {
-                    Ok(memo) => memos[index] = memo,
-                    Err(stop) => end = end.and(Err(stop)),
-                }
-            }
-            breaker.note(&end, &rows.name.name);
+
+            run.load_row(rows, row, &all_series, memos);
+            let mut outcome = run_with_memo(program, &mut run.scope, |memo| {
+                *memo_of(memos, rows.series[row]) = memo;
+            });
+            breaker.record(&outcome, &rows.destination.name);
+
             // A call of `fail` does not undo the script's earlier corrections.
-            if matches!(end, Ok(()) | Err(Stop::Fail(_))) {
-                let now = program.names.iter().map(|name| scope.get(name));
-                let all = program.names.iter().zip(&bindings).zip(before.iter().zip(now));
-                let mut some = false;
-                for ((name, bindings), (before, now)) in all {
-                    let Some(now) = now.filter(|now| !is_same(before, now)) else { continue };
-                    match changes.note(row, name, bindings, before, now) {
-                        Ok(is_new) => some |= is_new,
-                        Err(why) => end = Err(Stop::Broken(why)),
-                    }
-                }
-                changed += usize::from(some);
+            let keeps_changes = matches!(outcome, Ok(()) | Err(ScriptStop::Fail(_)));
+            if keeps_changes && let Err(error) = run.record_changes(row) {
+                outcome = Err(ScriptStop::Broken(error.to_string()));
             }
-            match end {
+
+            match outcome {
                 Ok(()) => {}
-                Err(Stop::Drop) => {
+                Err(ScriptStop::Drop) => {
                     rows.removed[row] = true;
-                    changed += 1;
+                    run.changed_rows += 1;
                 }
-                Err(Stop::Fail(why) | Stop::Broken(why) | Stop::Limit(why)) => {
-                    rows.fail(at, row, None, why);
-                }
+                Err(
+                    ScriptStop::Fail(reason)
+                    | ScriptStop::Broken(reason)
+                    | ScriptStop::Limit(reason),
+                ) => rows.fail(rule, row, None, reason),
             }
         }
-        changes.put(at, rows);
-        changed
+
+        run.changes.apply(rule, rows);
+        run.changed_rows
     }
 
-    fn fresh_copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn RowStep> {
         Box::new(Self::new(self.program.clone()))
     }
 }
 
-impl Binding {
-    fn of(name: &str, rows: &Rows) -> Self {
-        match name {
-            TIME => Self::Time,
-            TABLE => Self::Table,
-            FIELDS => Self::Fields,
-            TAGS => Self::Tags,
-            MEMO => Self::Memo,
-            _ => Self::Value(rows.named(name)),
+impl<'p> BatchRun<'p> {
+    fn new(program: &'p Program, rows: &RuleRows) -> Self {
+        let mut variables = Vec::with_capacity(program.variables.len());
+        let mut scope = Scope::new();
+        for name in &program.variables {
+            let binding = match name.as_str() {
+                TIME => Binding::Time,
+                TABLE => Binding::Table,
+                FIELDS => Binding::Fields,
+                TAGS => Binding::Tags,
+                MEMO => Binding::Memo,
+                _ => Binding::Named(rows.lookup(name)),
+            };
+            variables.push(Variable { name, binding, initial: Dynamic::UNIT });
+            scope.push_dynamic(name.as_str(), Dynamic::UNIT);
+        }
+        Self { variables, scope, changes: RowChanges::default(), changed_rows: 0 }
+    }
+
+    /// Fills the variables from a row. A missing value is Rhai's `()`.
+    fn load_row(&mut self, rows: &RuleRows, row: usize, all_series: &Series, memos: &mut Vec<Map>) {
+        let series = rows.series[row];
+        for variable in &mut self.variables {
+            let Some(value) = self.scope.get_mut(variable.name) else { continue };
+            *value = match &variable.binding {
+                Binding::Time => rows.times[row].into(),
+                Binding::Table => rows.destination.name.as_str().into(),
+                Binding::Fields => fields_map(rows, row).into(),
+                Binding::Tags => tags_map(all_series, series).into(),
+                Binding::Named(lookup) => {
+                    lookup.get(all_series, series, row).map_or(Dynamic::UNIT, to_dynamic)
+                }
+                Binding::Memo => {
+                    // The memo is no part of the row, so it needs no copy to compare with.
+                    *value = std::mem::take(memo_of(memos, series)).into();
+                    continue;
+                }
+            };
+            variable.initial.clone_from(value);
         }
     }
 
-    fn value(&self, rows: &Rows, row: usize, series: &Series) -> Dynamic {
-        let own = rows.series[row];
-        match self {
-            Self::Time => rows.times[row].into(),
-            Self::Table => rows.name.name.as_str().into(),
-            Self::Value(named) => named.get(series, own, row).map_or(Dynamic::UNIT, dynamic),
-            Self::Fields => {
-                let cells = rows.columns.iter().filter_map(|(column, cells)| {
-                    Some(((&*column.name).into(), dynamic(cells.get(row)?)))
-                });
-                cells.collect::<Map>().into()
+    /// Records what the script has assigned. An invalid value does not stop the other variables
+    /// from being recorded; the last error is returned.
+    fn record_changes(&mut self, row: usize) -> Result<(), AssignmentError> {
+        let mut is_row_changed = false;
+        let mut result = Ok(());
+        for variable in &self.variables {
+            let Some(value) = self.scope.get(variable.name) else { continue };
+            match variable.record_change(&mut self.changes, row, value) {
+                Ok(is_changed) => is_row_changed |= is_changed,
+                Err(error) => result = Err(error),
             }
-            Self::Tags => {
-                let all = series.tags().enumerate().map(|(at, tag)| (tag, series.value(own, at)));
-                let all = all.filter(|(_, value)| !value.is_empty());
-                all.map(|(tag, value)| ((&**tag).into(), value.into())).collect::<Map>().into()
-            }
-            Self::Memo => Dynamic::UNIT,
         }
+        self.changed_rows += usize::from(is_row_changed);
+        result
     }
 }
 
-impl Changes {
-    /// Records the value that a script has left in a variable. Returns whether the row has changed.
-    fn note(
-        &mut self,
+impl Variable<'_> {
+    /// Records the value that a script has left in this variable. Returns whether it changes the
+    /// row.
+    fn record_change(
+        &self,
+        changes: &mut RowChanges,
         row: usize,
-        name: &str,
-        bindings: &Binding,
-        before: &Dynamic,
-        now: &Dynamic,
-    ) -> Result<bool, String> {
-        match bindings {
+        value: &Dynamic,
+    ) -> Result<bool, AssignmentError> {
+        if is_same_scalar(&self.initial, value) {
+            return Ok(false);
+        }
+        match &self.binding {
             Binding::Memo | Binding::Table => return Ok(false),
-            Binding::Time => match now.as_int() {
-                Ok(time) => self.times.push((row, time)),
-                Err(_) => {
-                    return Err("`time` is an integer number of nanoseconds since 1970".into());
-                }
-            },
-            Binding::Value(named) if named.is_tag() => self.tag(row, name, now)?,
-            Binding::Value(_) => self.field(row, name, before, now)?,
-            Binding::Fields | Binding::Tags => {
-                let (Ok(old), Ok(new)) = (before.as_map_ref(), now.as_map_ref()) else {
-                    return Err(format!("`{name}` is a map: write `{name}[\"level\"] = 5`"));
-                };
-                let mut some = false;
-                for name in old.keys().chain(new.keys().filter(|name| !old.contains_key(*name))) {
-                    let value = |map: &Map| map.get(name).cloned().unwrap_or_default();
-                    let (before, now) = (value(&old), value(&new));
-                    if is_same(&before, &now) {
-                        continue;
-                    }
-                    if name.is_empty() || name == TIME {
-                        return Err(format!("`{name}` is not a valid tag or field name"));
-                    }
-                    some = true;
-                    match bindings {
-                        Binding::Tags => self.tag(row, name, &now)?,
-                        _ => self.field(row, name, &before, &now)?,
-                    }
-                }
-                return Ok(some);
-            }
+            Binding::Fields | Binding::Tags => return self.record_map_changes(changes, row, value),
+            Binding::Time => changes.set_time(row, value)?,
+            Binding::Named(lookup) if lookup.is_tag() => changes.set_tag(row, self.name, value)?,
+            Binding::Named(_) => changes.set_field(row, self.name, &self.initial, value)?,
         }
         Ok(true)
     }
 
-    fn field(
-        &mut self,
+    /// Compares the map `fields` or `tags` entry by entry. A missing entry counts as `()`.
+    fn record_map_changes(
+        &self,
+        changes: &mut RowChanges,
         row: usize,
-        name: &str,
-        before: &Dynamic,
-        now: &Dynamic,
-    ) -> Result<(), String> {
-        scalar(name, now, &mut |_| {})?;
-        // A float field stays a float: 100 becomes 100.0.
-        let value = match now.as_int() {
-            Ok(now) if before.is_float() => (now as f64).into(),
-            _ => now.clone(),
+        value: &Dynamic,
+    ) -> Result<bool, AssignmentError> {
+        let (Ok(old_map), Ok(new_map)) = (self.initial.as_map_ref(), value.as_map_ref()) else {
+            return Err(AssignmentError::NotAMap(self.name.to_owned()));
         };
-        match self.fields.get_mut(name) {
-            Some(values) => values.push((row, value)),
-            None => _ = self.fields.insert(name.to_owned(), vec![(row, value)]),
-        }
-        Ok(())
-    }
 
-    fn tag(&mut self, row: usize, name: &str, value: &Dynamic) -> Result<(), String> {
-        scalar(name, value, &mut |_| {})?;
-        self.tags.push((row, name.to_owned(), value.clone()));
-        Ok(())
-    }
+        let added_names = new_map.keys().filter(|name| !old_map.contains_key(*name));
+        let mut is_changed = false;
+        for name in old_map.keys().chain(added_names) {
+            let old = old_map.get(name).cloned().unwrap_or_default();
+            let new = new_map.get(name).cloned().unwrap_or_default();
+            if is_same_scalar(&old, &new) {
+                continue;
+            }
+            if name.is_empty() || name == TIME {
+                return Err(AssignmentError::InvalidName(name.to_string()));
+            }
 
-    fn put(self, at: RuleRef, rows: &mut Rows) {
-        if !self.times.is_empty() {
-            let times = Arc::make_mut(&mut rows.times);
-            self.times.into_iter().for_each(|(row, time)| times[row] = time);
-        }
-        let mut cleared = Vec::new();
-        for (name, values) in self.fields {
-            let (mut output, mut taken) = (MixedColumn::default(), Vec::new());
-            for (row, value) in values {
-                taken.push(row);
-                let _ = scalar(&name, &value, &mut |value| output.put(row, value));
-            }
-            rows.overwrite(&name, output.end(rows.len()), &taken);
-            cleared.extend(taken);
-        }
-        for row in cleared {
-            rows.removed[row] |= rows.columns.iter().all(|(_, cells)| !cells.has(row));
-        }
-        if self.tags.is_empty() {
-            return;
-        }
-        let mut series = (*rows.series).clone();
-        for new in self.tags.chunk_by(|(row, ..), (next, ..)| row == next) {
-            let row = new[0].0;
-            let mut own = tags(&rows.table, series[row]);
-            for (_, name, value) in new {
-                own.retain(|(known, _)| known != name);
-                own.push((name.clone(), value.to_string()));
-            }
-            if rows.table.takes(own.iter().map(|(name, _)| &**name)) {
-                let own = own.iter().map(|(name, value)| (&**name, &**value));
-                series[row] = rows.table.number(own);
-            } else {
-                rows.fail(
-                    at,
-                    row,
-                    None,
-                    "its table would have more than 1,024 different tags".into(),
-                );
+            is_changed = true;
+            match self.binding {
+                Binding::Tags => changes.set_tag(row, name, &new)?,
+                _ => changes.set_field(row, name, &old, &new)?,
             }
         }
-        rows.series = Arc::new(series);
+        Ok(is_changed)
     }
 }
 
-fn dynamic(value: Value<'_>) -> Dynamic {
+fn memo_of(memos: &mut Vec<Map>, series: u32) -> &mut Map {
+    let index = series as usize;
+    if memos.len() <= index {
+        memos.resize(index + 1, Map::new());
+    }
+    &mut memos[index]
+}
+
+fn fields_map(rows: &RuleRows, row: usize) -> Map {
+    let entries = rows.columns.iter().filter_map(|column| {
+        let value = column.cells.get(row)?;
+        Some((column.name().into(), to_dynamic(value)))
+    });
+    entries.collect()
+}
+
+fn tags_map(all_series: &Series, series: u32) -> Map {
+    present_tags(all_series, series).map(|(name, value)| (name.into(), value.into())).collect()
+}
+
+fn to_dynamic(value: Value<'_>) -> Dynamic {
     match value {
         Value::Float(value) => value.into(),
         Value::Integer(value) => value.into(),
-        // Scripts have no integers beyond `i64`.
-        Value::Unsigned(value) => {
-            i64::try_from(value).map_or_else(|_| (value as f64).into(), Dynamic::from)
-        }
+        Value::Unsigned(value) => match i64::try_from(value) {
+            Ok(integer) => integer.into(),
+            // Scripts have no integers beyond `i64`.
+            Err(_) => (value as f64).into(),
+        },
         Value::Boolean(value) => value.into(),
         Value::Text(value) => value.into(),
     }
-}
-
-/// Converts a script's value to a table value, unless it is null.
-fn scalar(name: &str, value: &Dynamic, take: &mut dyn FnMut(Value<'_>)) -> Result<(), String> {
-    if let Ok(value) = value.as_float() {
-        take(Value::Float(value));
-    } else if let Ok(value) = value.as_int() {
-        take(Value::Integer(value));
-    } else if let Ok(value) = value.as_bool() {
-        take(Value::Boolean(value));
-    } else if let Ok(value) = value.as_immutable_string_ref() {
-        take(Value::Text(&value));
-    } else if let Ok(value) = value.as_char() {
-        take(Value::Text(value.encode_utf8(&mut [0; 4])));
-    } else if !value.is_unit() {
-        return Err(format!("`{name}` must be a number, a string or a boolean"));
-    }
-    Ok(())
-}
-
-fn is_same(one: &Dynamic, other: &Dynamic) -> bool {
-    match (one.as_float(), other.as_float()) {
-        (Ok(one), Ok(other)) => return one == other || one.is_nan() && other.is_nan(),
-        (Err(_), Err(_)) => {}
-        _ => return false,
-    }
-    if let (Ok(one), Ok(other)) = (one.as_int(), other.as_int()) {
-        return one == other;
-    }
-    if let (Ok(one), Ok(other)) = (one.as_immutable_string_ref(), other.as_immutable_string_ref()) {
-        return *one == *other;
-    }
-    if let (Ok(one), Ok(other)) = (one.as_bool(), other.as_bool()) {
-        return one == other;
-    }
-    one.is_unit() && other.is_unit()
 }

@@ -1,74 +1,64 @@
-//! Runs a script on the samples of a topic.
+//! Runs a script on each sample of a topic.
+//!
+//! The members of the sample are constants, so the script can only pass, fail or drop it. Its one
+//! variable is `memo`, a map that is kept for each instance of the topic.
 
 use std::sync::Arc;
 
 use rhai::{Array, Dynamic, Map, Scope};
 use tidewire_idl::Value;
 
-use super::program::{Program, Stop};
-use super::{CircuitBreaker, FIELDS, MEMO, TABLE, TIME, kept, no_map};
+use super::memo::run_with_memo;
+use super::program::{Program, ScriptStop};
+use super::{CircuitBreaker, FIELDS, MEMO, TABLE, TIME};
+use crate::decoded::{DecodedSample, PerInstance};
 use crate::rule::{Rejection, SampleCheck};
-use crate::samples::{DecodedSample, Instances};
 
-/// The collection point, also for types without such a member.
+/// The variable with the sample's collection point, unless the type has a member of this name.
 const POINT: &str = "point";
 
 #[derive(Debug)]
-pub(super) struct Script {
+pub(super) struct SampleScript {
     program: Arc<Program>,
-    memos: Instances<Map>,
+    memos: PerInstance<Map>,
     breaker: CircuitBreaker,
 }
 
-impl Script {
+impl SampleScript {
     pub fn new(program: Arc<Program>) -> Self {
-        Self { program, memos: Instances::default(), breaker: CircuitBreaker::default() }
+        Self { program, memos: PerInstance::default(), breaker: CircuitBreaker::default() }
     }
 }
 
-impl SampleCheck for Script {
+impl SampleCheck for SampleScript {
     fn check(&mut self, sample: &DecodedSample<'_>) -> Result<(), Rejection> {
         let Self { program, memos, breaker } = self;
-        if let Some(why) = breaker.skips() {
-            return Err(Rejection::Invalid(why));
+        if let Some(reason) = breaker.skip_reason() {
+            return Err(Rejection::Invalid(reason));
         }
+
         let mut scope = Scope::new();
-        for name in &program.names {
-            let value = match &**name {
-                MEMO => {
-                    scope.push(MEMO, std::mem::take(memos.of(sample.info)));
-                    continue;
-                }
-                TIME => sample.info.source_time.into(),
-                TABLE => sample.topic.into(),
-                FIELDS => dynamic(sample.value),
-                name => match sample.value.get(name) {
-                    Some(value) => dynamic(value),
-                    None if name == POINT => (&*sample.info.point).into(),
-                    None => Dynamic::UNIT,
-                },
-            };
-            scope.push_constant_dynamic(name.as_str(), value);
-        }
-        let mut end = program.run(&mut scope);
-        scope.rewind(program.names.len());
-        if let Some(memo) = scope.get_mut(MEMO) {
-            match std::mem::take(memo).try_cast().map_or_else(no_map, kept) {
-                Ok(memo) => *memos.of(sample.info) = memo,
-                Err(stop) => end = end.and(Err(stop)),
+        for name in &program.variables {
+            if name == MEMO {
+                scope.push(MEMO, std::mem::take(memos.state_for(sample)));
+            } else {
+                scope.push_constant_dynamic(name.as_str(), constant_value(name, sample));
             }
         }
-        breaker.note(&end, sample.topic);
-        end.map_err(|stop| match stop {
-            Stop::Drop => Rejection::Drop,
-            Stop::Fail(why) | Stop::Broken(why) | Stop::Limit(why) => Rejection::Invalid(why),
+
+        let outcome = run_with_memo(program, &mut scope, |memo| *memos.state_for(sample) = memo);
+        breaker.record(&outcome, sample.topic);
+        outcome.map_err(|stop| match stop {
+            ScriptStop::Drop => Rejection::Drop,
+            ScriptStop::Fail(reason) | ScriptStop::Broken(reason) | ScriptStop::Limit(reason) => {
+                Rejection::Invalid(reason)
+            }
         })
     }
 
-    fn unknown(&self, has: &dyn Fn(&str) -> bool) -> Vec<String> {
-        let own = [TIME, TABLE, FIELDS, MEMO, POINT];
-        let names = self.program.names.iter().filter(|name| !own.contains(&name.as_str()));
-        names.filter(|name| !has(name)).cloned().collect()
+    fn member_names(&self) -> Vec<&str> {
+        let names = self.program.variables.iter().map(String::as_str);
+        names.filter(|name| !matches!(*name, TIME | TABLE | FIELDS | MEMO | POINT)).collect()
     }
 
     fn fresh_copy(&self) -> Box<dyn SampleCheck> {
@@ -76,7 +66,21 @@ impl SampleCheck for Script {
     }
 }
 
-fn dynamic(value: &Value) -> Dynamic {
+/// The value of a name in a script. A missing member is Rhai's `()`.
+fn constant_value(name: &str, sample: &DecodedSample<'_>) -> Dynamic {
+    match name {
+        TIME => sample.info.source_time.into(),
+        TABLE => sample.topic.into(),
+        FIELDS => to_dynamic(sample.value),
+        _ => match sample.value.get(name) {
+            Some(member) => to_dynamic(member),
+            None if name == POINT => (&*sample.info.point).into(),
+            None => Dynamic::UNIT,
+        },
+    }
+}
+
+fn to_dynamic(value: &Value) -> Dynamic {
     match value {
         Value::Null => Dynamic::UNIT,
         Value::Bool(value) => (*value).into(),
@@ -87,13 +91,15 @@ fn dynamic(value: &Value) -> Dynamic {
         Value::Bytes(bytes) => {
             bytes.iter().map(|byte| i64::from(*byte).into()).collect::<Array>().into()
         }
-        Value::Sequence(items) => items.iter().map(dynamic).collect::<Array>().into(),
+        Value::Sequence(items) => items.iter().map(to_dynamic).collect::<Array>().into(),
         Value::Struct(members) if value.as_decimal().is_none() => {
-            let member = |(name, value): &(String, Value)| (name.as_str().into(), dynamic(value));
+            let member =
+                |(name, value): &(String, Value)| (name.as_str().into(), to_dynamic(value));
             members.iter().map(member).collect::<Map>().into()
         }
         Value::Union { member, .. } => {
-            let member = member.iter().map(|(name, value)| (name.as_str().into(), dynamic(value)));
+            let member =
+                member.iter().map(|(name, value)| (name.as_str().into(), to_dynamic(value)));
             member.collect::<Map>().into()
         }
         // Integers beyond `i64` and decimals are rounded to floats.

@@ -1,4 +1,8 @@
-//! Scans a script for what Rhai does not report: calls of unknown functions, and the positions of divisions.
+//! Scans the text of a Rhai script for two things that Rhai's compiler does not report.
+//!
+//! A call of an unknown function would only fail once a row reaches it, so calls are checked when
+//! the rules are loaded. And divisions are located, so that they can be rewritten as float
+//! divisions.
 
 use std::iter::Peekable;
 use std::str::CharIndices;
@@ -24,82 +28,98 @@ const KEYWORDS: &str =
 
 /// What a script contains outside comments and strings.
 #[derive(Debug, Default)]
-pub struct Code {
-    /// Functions that it calls, with line and column.
-    calls: Vec<(String, usize, usize)>,
-    /// Those that it defines.
-    defined: Vec<String>,
-    /// Byte offsets of its divisions.
+pub struct ScannedScript {
+    calls: Vec<FunctionCall>,
+    defined_functions: Vec<String>,
+    /// The byte offset of each `/` operator.
     divisions: Vec<usize>,
 }
 
-impl Code {
-    pub fn of(text: &str) -> Self {
-        let mut code = Self::default();
-        let mut read = Scanner { chars: text.char_indices().peekable(), line: 1, column: 0 };
-        let mut before = String::new();
-        while let Some((at, letter)) = read.next() {
-            let (line, column) = (read.line, read.column);
-            match (letter, read.chars.peek().map(|(_, next)| *next)) {
-                ('"' | '`' | '\'', _) => read.text(letter),
-                ('/', Some('/')) => while read.next().is_some_and(|(_, it)| it != '\n') {},
-                ('/', Some('*')) => read.comment(),
-                ('/', _) => code.divisions.push(at),
-                ('a'..='z' | 'A'..='Z' | '_', _) => {
-                    let mut name = String::from(letter);
-                    let is_more = |(_, it): &(usize, char)| it.is_alphanumeric() || *it == '_';
-                    while let Some((_, more)) = read.chars.next_if(is_more) {
-                        read.column += 1;
-                        name.push(more);
+#[derive(Debug, PartialEq)]
+pub struct FunctionCall {
+    pub name: String,
+    /// The line and the column of the name, from 1.
+    pub line: usize,
+    pub column: usize,
+}
+
+impl ScannedScript {
+    pub fn new(text: &str) -> Self {
+        let mut script = Self::default();
+        let mut scanner = Scanner { chars: text.char_indices().peekable(), line: 1, column: 0 };
+        let mut follows_fn = false;
+        while let Some((offset, character)) = scanner.next() {
+            if character.is_whitespace() {
+                continue;
+            }
+            if character.is_ascii_alphabetic() || character == '_' {
+                let Scanner { line, column, .. } = scanner;
+                let name = scanner.read_word(character);
+                let is_definition = follows_fn;
+                follows_fn = name == "fn";
+                if scanner.is_before_parenthesis() {
+                    if is_definition {
+                        script.defined_functions.push(name);
+                    } else {
+                        script.calls.push(FunctionCall { name, line, column });
                     }
-                    let next = read.chars.clone().find(|(_, it)| !it.is_whitespace());
-                    if next.is_some_and(|(_, next)| next == '(') {
-                        match before == "fn" {
-                            true => code.defined.push(name.clone()),
-                            false => code.calls.push((name.clone(), line, column)),
-                        }
-                    }
-                    before = name;
-                    continue;
                 }
-                _ if letter.is_whitespace() => continue,
+                continue;
+            }
+
+            follows_fn = false;
+            match (character, scanner.peek()) {
+                ('"' | '`' | '\'', _) => scanner.skip_string(character),
+                ('/', Some('/')) => scanner.skip_line(),
+                ('/', Some('*')) => scanner.skip_block_comment(),
+                ('/', _) => script.divisions.push(offset),
                 _ => {}
             }
-            before.clear();
         }
-        code
+        script
     }
 
-    /// The first unknown function, with its line and column, and a remedy.
-    pub fn unknown(&self) -> Option<(&str, usize, usize, String)> {
-        let has = |all: &str, name: &str| all.split(' ').any(|known| known == name);
-        let is_known = |name: &String| {
-            has(FUNCTIONS, name) || has(KEYWORDS, name) || self.defined.contains(name)
-        };
-        let (name, line, column) = self.calls.iter().find(|(name, ..)| !is_known(name))?;
-        let remedy = match &**name {
+    pub fn first_unknown_call(&self) -> Option<&FunctionCall> {
+        self.calls
+            .iter()
+            .find(|call| !is_built_in(&call.name) && !self.defined_functions.contains(&call.name))
+    }
+
+    /// Rewrites each `a / b` in the scanned text as `a * 1.0 / b`. So 7 / 2 is 3.5, as in the rule
+    /// `derive`, and not 3, as in Rhai.
+    pub fn with_float_divisions(&self, text: &str) -> String {
+        const TO_FLOAT: &str = "* 1.0 ";
+
+        let mut rewritten =
+            String::with_capacity(text.len() + TO_FLOAT.len() * self.divisions.len());
+        let mut copied = 0;
+        for &division in &self.divisions {
+            rewritten += &text[copied..division];
+            rewritten += TO_FLOAT;
+            copied = division;
+        }
+        rewritten + &text[copied..]
+    }
+}
+
+fn is_built_in(name: &str) -> bool {
+    FUNCTIONS.split(' ').chain(KEYWORDS.split(' ')).any(|known| known == name)
+}
+
+impl FunctionCall {
+    /// What to write instead of this unknown function.
+    pub fn remedy(&self) -> String {
+        match self.name.as_str() {
             "print" | "debug" => {
                 "leave it out: `tidewire rules test` shows each row before and after".into()
             }
             "exit" => "write `return;`, `drop();` or `fail(\"why\");`".into(),
-            _ => suggest::remedy(name, &FUNCTIONS.split(' ').collect::<Vec<_>>()),
-        };
-        Some((name, *line, *column, remedy))
-    }
-
-    /// Rewrites divisions as float divisions: 7 / 2 is 3.5, as in `derive`, and not 3, as in Rhai.
-    pub fn exact(&self, text: &str) -> String {
-        let (mut out, mut from) = (String::with_capacity(text.len() + 8 * self.divisions.len()), 0);
-        for at in &self.divisions {
-            out += &text[from..*at];
-            out += "* 1.0 ";
-            from = *at;
+            name => suggest::remedy(name, &FUNCTIONS.split(' ').collect::<Vec<_>>()),
         }
-        out + &text[from..]
     }
 }
 
-/// Characters with their positions.
+/// Reads characters, and tracks the line and the column of the last one.
 struct Scanner<'t> {
     chars: Peekable<CharIndices<'t>>,
     line: usize,
@@ -107,29 +127,62 @@ struct Scanner<'t> {
 }
 
 impl Scanner<'_> {
+    /// Returns the next character with its byte offset.
     fn next(&mut self) -> Option<(usize, char)> {
-        let (at, letter) = self.chars.next()?;
-        (self.line, self.column) = match letter {
-            '\n' => (self.line + 1, 0),
-            _ => (self.line, self.column + 1),
-        };
-        Some((at, letter))
+        let (offset, character) = self.chars.next()?;
+        if character == '\n' {
+            self.line += 1;
+            self.column = 0;
+        } else {
+            self.column += 1;
+        }
+        Some((offset, character))
     }
 
-    /// Skips to the end of a string.
-    fn text(&mut self, quote: char) {
-        while let Some((_, letter)) = self.next().filter(|(_, it)| *it != quote) {
-            if letter == '\\' {
+    fn peek(&mut self) -> Option<char> {
+        self.chars.peek().map(|(_, character)| *character)
+    }
+
+    fn is_before_parenthesis(&self) -> bool {
+        let mut ahead = self.chars.clone().map(|(_, character)| character);
+        ahead.find(|character| !character.is_whitespace()) == Some('(')
+    }
+
+    /// Reads the rest of a word whose `first` character has been read.
+    fn read_word(&mut self, first: char) -> String {
+        let mut word = String::from(first);
+        while let Some(character) = self.peek()
+            && (character.is_alphanumeric() || character == '_')
+        {
+            word.push(character);
+            self.next();
+        }
+        word
+    }
+
+    fn skip_string(&mut self, quote: char) {
+        while let Some((_, character)) = self.next()
+            && character != quote
+        {
+            if character == '\\' {
                 self.next();
             }
         }
     }
 
-    fn comment(&mut self) {
+    fn skip_line(&mut self) {
+        while self.next().is_some_and(|(_, character)| character != '\n') {}
+    }
+
+    fn skip_block_comment(&mut self) {
+        // The star of `/*` cannot also be that of `*/`.
         self.next();
-        let mut last = ' ';
-        while let Some((_, letter)) = self.next().filter(|(_, it)| !(last == '*' && *it == '/')) {
-            last = letter;
+        let mut follows_star = false;
+        while let Some((_, character)) = self.next() {
+            if follows_star && character == '/' {
+                return;
+            }
+            follows_star = character == '*';
         }
     }
 }
@@ -141,12 +194,13 @@ mod tests {
     #[test]
     fn comments_and_strings_are_not_code() {
         let text = "// sqr(1) / 2\nfn twice(x) { x * 2 } /* nope() / 2 */ if (a > 1) { b = twice (`no(1)`) / \"/(\\\"2)\".len(); }";
-        let code = Code::of(text);
-        assert_eq!(code.unknown(), None);
-        assert_eq!(code.exact(text), text.replace(") / \"", ") * 1.0 / \""));
-        let code = Code::of("let a = 1;\n  b = a + sqr(2);");
-        let (name, line, column, remedy) = code.unknown().unwrap();
-        assert_eq!((name, line, column), ("sqr", 2, 11));
+        let code = ScannedScript::new(text);
+        assert_eq!(code.first_unknown_call(), None);
+        assert_eq!(code.with_float_divisions(text), text.replace(") / \"", ") * 1.0 / \""));
+        let code = ScannedScript::new("let a = 1;\n  b = a + sqr(2);");
+        let call = code.first_unknown_call().unwrap();
+        let remedy = call.remedy();
+        assert_eq!((call.name.as_str(), call.line, call.column), ("sqr", 2, 11));
         assert!(remedy.contains("`sqrt`?"), "{remedy}");
     }
 }
