@@ -1,7 +1,14 @@
 //! How much a counter has grown between two readings.
 //!
-//! A fall is a reset, unless it is jitter, a dropout or a rollover. Only the readings next to a step decide that. So the step has the
-//! same growth in every query and in a rollup, and totals of adjacent ranges add up.
+//! A fall is a *reset*, after which the counter has started again from 0, unless it is one of
+//! these:
+//!
+//! - *jitter*: a small fall, which the next rise makes up for;
+//! - a *dropout*: a single low reading, after which the counter is back on its course;
+//! - a *rollover*: the counter has filled its register, and wrapped around.
+//!
+//! Only the readings next to a step decide that. So the step has the same growth in every query and
+//! in a rollup, and totals of adjacent ranges add up.
 
 use std::ops::RangeInclusive;
 
@@ -10,19 +17,26 @@ pub type Row = (i64, f64);
 
 /// The ns between two times. The times themselves are too large to be exact as `f64`.
 pub fn passed(from: i64, until: i64) -> f64 {
-    until.checked_sub(from).map_or_else(|| until as f64 - from as f64, |ns| ns as f64)
+    match until.checked_sub(from) {
+        Some(ns) => ns as f64,
+        None => until as f64 - from as f64,
+    }
 }
 
-/// How many readings on each side of a border can change the growth at that border.
+/// How many readings on each side of the border between two time ranges can change the growth
+/// across that border.
 pub const NEIGHBOURS: usize = 2;
 
-/// A counter that has started again from 0 is hardly back within this share of its old reading at once.
+/// A fall of at most this share of the old reading is jitter. A counter that was reset would hardly
+/// be that close again by its next reading.
 const JITTER_SHARE: f64 = 0.1;
 
-/// After a dropout, a counter exceeds its old reading by such a share of the fall. Rounding may leave it just below.
+/// After a dropout, a counter exceeds its old reading by such a share of the fall. Rounding may
+/// leave it just below.
 const RECOVERY_SHARES: RangeInclusive<f64> = -0.001..=0.5;
 
-/// Counts below this do start again that fast, as the parts in a box do.
+/// Whole numbers below this, such as the parts in a box, can regain their old value right after a
+/// reset. So their falls are never jitter or dropouts.
 const SMALL_COUNT: f64 = 100.0;
 
 /// A step across a rollover is at most this many times as large as the steps around it.
@@ -66,38 +80,52 @@ impl CounterStep {
         })
     }
 
-    /// `rollover` is the size of the counter's register, if the user has named it.
+    /// Returns the increase from `from` to `to`, which is negative for jitter. `rollover` is the
+    /// size of the counter's register, if the user has named it.
     pub fn growth(&self, rollover: Option<f64>) -> f64 {
-        let (from, to) = (self.from.1, self.to.1);
+        let (_, from) = self.from;
+        let (_, to) = self.to;
         if to >= from {
-            let bridged = self.before.and_then(|before| bridge_dip(before, self.from, self.to));
+            // A rise out of a dropout counts from what the low reading should have been.
+            let bridged = self.before.and_then(|before| bridge_dropout(before, self.from, self.to));
             return to - bridged.unwrap_or(from);
         }
-        if let Some(bridged) = self.after.and_then(|after| bridge_dip(self.from, self.to, after)) {
+
+        if let Some(bridged) =
+            self.after.and_then(|after| bridge_dropout(self.from, self.to, after))
+        {
             return bridged - from;
         }
         if is_jitter(from, to) {
             // The rise that follows makes up for it.
             return to - from;
         }
+
         let register = match rollover {
             Some(size) => (from <= size && from - to > size / 2.0).then_some(size),
             None => self.overflowed_register(),
         };
-        register.map_or(to, |size| size + to - from)
+        match register {
+            Some(size) => size + to - from,
+            // After a reset, the counter has grown from 0.
+            None => to,
+        }
     }
 
     /// The size of the common register that the counter has just filled, going by its pace.
     fn overflowed_register(&self) -> Option<f64> {
-        let (from, to) = (self.from.1, self.to.1);
+        let (_, from) = self.from;
+        let (_, to) = self.to;
         let top = REGISTERS.into_iter().find(|top| from < *top)?;
         // A signed register goes on from its most negative value.
         let size = if to < -top / 2.0 { 2.0 * top } else { top };
-        let step_before = self.before.map_or(0.0, |before| from - before.1);
-        let step_after = self.after.map_or(0.0, |after| after.1 - to);
+
+        let step_before = self.before.map_or(0.0, |(_, before)| from - before);
+        let step_after = self.after.map_or(0.0, |(_, after)| after - to);
         let pace = step_before.max(step_after).max(to);
         let largest_step = (ROLLOVER_STEPS * pace).min(ROLLOVER_SHARE * size);
-        (0.0..=largest_step).contains(&(size + to - from)).then_some(size)
+        let step_across = size + to - from;
+        (0.0..=largest_step).contains(&step_across).then_some(size)
     }
 }
 
@@ -105,6 +133,7 @@ fn is_small_count(reading: f64) -> bool {
     reading.abs() < SMALL_COUNT && reading.fract() == 0.0
 }
 
+/// Whether a fall is too small to be a reset.
 pub fn is_jitter(from: f64, to: f64) -> bool {
     from - to <= JITTER_SHARE * from.abs() && !(is_small_count(from) && is_small_count(to))
 }
@@ -120,11 +149,15 @@ pub fn has_recovered(before: f64, low: f64, after: f64) -> bool {
     }
 }
 
-/// What a single low reading should have been. `None` if it is no such reading.
-fn bridge_dip(before: Row, low: Row, after: Row) -> Option<f64> {
-    if !has_recovered(before.1, low.1, after.1) {
+/// If the middle reading is a dropout, returns what it should have been, by linear interpolation.
+fn bridge_dropout(
+    (before_time, before): Row,
+    (low_time, low): Row,
+    (after_time, after): Row,
+) -> Option<f64> {
+    if !has_recovered(before, low, after) {
         return None;
     }
-    let share = passed(before.0, low.0) / passed(before.0, after.0).max(1.0);
-    Some(before.1 + (after.1 - before.1) * share)
+    let share = passed(before_time, low_time) / passed(before_time, after_time).max(1.0);
+    Some(before + (after - before) * share)
 }

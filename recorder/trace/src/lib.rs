@@ -1,11 +1,18 @@
 //! What a rollup keeps of one field in one window, so that totals outlive the rows.
 //!
-//! A trace has some of the readings, and a summary of each stretch between them. `thin` chooses the readings, and `text` is the stored
-//! form. A query makes readings of it again, so expired rows pass through the same code as all others.
+//! A rollup reduces old rows to one row for each window of time. Totals such as an integral, the
+//! time in a state or the increase of a counter need more than that row's aggregates, so it also
+//! stores a [`Trace`]. A trace has some of the readings, called *knots*, and a summary of each
+//! *stretch* of readings that were left out between two knots.
+//!
+//! `thin` chooses the knots, `summarise` condenses the stretches, and [`text`] is the stored form.
+//! A query makes readings of a trace again, so expired rows pass through the same code as all
+//! others.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 
 pub mod counter;
+mod summarise;
 pub mod text;
 mod thin;
 
@@ -13,27 +20,31 @@ use std::ops::Range;
 
 use tidewire_influxql::{Column, Value};
 
-/// Longer texts are messages or lists, and no states.
+use thin::{Progress, thin};
+
+/// A longer text is a message or a list, not a state. A window that has one gets no trace.
 const MAX_TEXT_BYTES: usize = 128;
 
 /// A trace is thinned whenever it has this many readings, which bounds its memory.
 const MAX_KNOTS: usize = 4096;
 
+/// The course of one field of one series within one window.
 #[derive(Clone, Debug)]
 pub struct Trace {
-    /// The length of its window in ns.
-    every: i64,
+    /// The length of the window.
+    window_ns: i64,
     knots: Vec<Knot>,
-    /// It was read from a rollup, and has not changed since.
+    /// Whether the trace was read from a rollup and has not changed since, so that it needs no
+    /// thinning.
     is_stored: bool,
-    /// It lacks readings, and is therefore not stored.
+    /// Whether the trace lacks readings. Such a trace is not stored.
     is_incomplete: bool,
 }
 
 /// A reading that a trace has.
 #[derive(Clone, Debug)]
 pub struct Knot {
-    /// In ns from the start of the window.
+    /// Nanoseconds from the start of the window.
     pub time: i64,
     /// NULL if the signal is unknown from here on.
     pub value: Value,
@@ -41,26 +52,29 @@ pub struct Knot {
     pub stretch: Option<Box<Stretch>>,
 }
 
+/// The readings that were left out between two knots.
 #[derive(Clone, Debug, Default)]
 pub struct Stretch {
     /// The longest time between two of its readings, in ns.
     pub longest_gap: i64,
-    /// `None` if all of them had the same value.
+    /// This is `None` if all readings had the same value.
     pub summary: Option<Summary>,
 }
 
+/// What totals need to know of a stretch in which the value changed.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
     /// For how many ns the value was unknown.
     pub unknown: i64,
-    /// The means over the rest of the time, if each value holds and if it changes linearly.
+    /// The mean over the time with a known value, if each value holds until the next reading.
     pub step_mean: f64,
+    /// The same mean, if the value changes linearly between readings.
     pub linear_mean: f64,
-    /// The increase, if it is a counter.
+    /// The increase, if the field is read as a counter.
     pub growth: f64,
-    /// For how many ns it had each value. Empty if there were many.
+    /// Each value, and for how many ns the field had it. This is empty if there were many values.
     pub states: Vec<(Value, i64)>,
-    /// Late readings have fallen into it, which it could not take in.
+    /// Whether late readings fell into the stretch that the summary could not take in.
     pub is_estimate: bool,
 }
 
@@ -69,37 +83,57 @@ impl Knot {
         self.stretch.as_ref()?.summary.as_ref()
     }
 
+    /// Accounts for a knot that falls into this knot's stretch. The readings around it are gone, so
+    /// the stretch becomes an estimate, unless both have the same constant value.
+    fn absorb(&mut self, other: &Self) {
+        let mean = self.number();
+        let Some(stretch) = &mut self.stretch else { return };
+        let are_constant = stretch.summary.is_none() && other.summary().is_none();
+        if are_constant && other.value == self.value {
+            return;
+        }
+        let constant = Summary { step_mean: mean, linear_mean: mean, ..Summary::default() };
+        stretch.summary.get_or_insert(constant).is_estimate = true;
+    }
+
+    /// The value as a number, or 0 if it is none.
     pub fn number(&self) -> f64 {
         self.value.as_f64().unwrap_or_default()
     }
 }
 
 impl Trace {
-    pub fn new(every: i64) -> Self {
-        Self { every, knots: Vec::new(), is_stored: false, is_incomplete: false }
+    pub fn new(window_ns: i64) -> Self {
+        Self { window_ns, knots: Vec::new(), is_stored: false, is_incomplete: false }
     }
 
-    /// Reads a cell of a rollup. An earlier release has stored none, even if the field `has_values`.
-    pub fn of_cell(cell: &Value, every: i64, has_values: bool) -> Self {
+    /// Reads a trace from a cell of a rollup. Earlier releases stored none: if it is missing
+    /// although the field `has_values` in this window, the trace is incomplete.
+    pub fn of_cell(cell: &Value, window_ns: i64, has_values: bool) -> Self {
         let knots = if let Value::Text(text) = cell { text::parse(text) } else { None };
         Self {
-            every,
+            window_ns,
             is_stored: true,
             is_incomplete: has_values && knots.is_none(),
             knots: knots.unwrap_or_default(),
         }
     }
 
+    /// Returns the stored form, or NULL if the trace is empty or incomplete.
     pub fn into_cell(self) -> Value {
         if self.is_incomplete || self.knots.is_empty() {
             return Value::Null;
         }
-        let knots =
-            if self.is_stored { self.knots } else { thin::thin(self.knots, self.every, true) };
+        let knots = if self.is_stored {
+            self.knots
+        } else {
+            thin(self.knots, self.window_ns, Progress::Finished)
+        };
         Value::Text(text::format(&knots).into())
     }
 
-    /// Appends rows of a window that begins at `start`. Of a row without a value, `ends_value` tells whether it makes the signal unknown.
+    /// Appends rows of a window that begins at `start`. For a row without a value, `ends_value`
+    /// tells whether the signal becomes unknown there; otherwise the row is skipped.
     pub fn extend(
         &mut self,
         start: i64,
@@ -121,6 +155,7 @@ impl Trace {
         match &value {
             Value::Float(number) if number.is_nan() => return,
             Value::Null if self.knots.last().is_some_and(|last| last.value.is_null()) => return,
+            // The stored form is JSON, which has no infinity.
             Value::Float(number) => self.is_incomplete |= number.is_infinite(),
             Value::Text(text) => self.is_incomplete |= text.len() > MAX_TEXT_BYTES,
             _ => {}
@@ -128,9 +163,10 @@ impl Trace {
         if self.is_incomplete {
             return;
         }
+
         self.knots.push(Knot { time, value, stretch: None });
         if self.knots.len() >= MAX_KNOTS {
-            self.knots = thin::thin(std::mem::take(&mut self.knots), self.every, false);
+            self.knots = thin(std::mem::take(&mut self.knots), self.window_ns, Progress::Growing);
         }
     }
 
@@ -138,21 +174,21 @@ impl Trace {
     pub fn merge(&mut self, late: Self) {
         self.is_incomplete |= late.is_incomplete;
         self.is_stored &= late.knots.is_empty();
-        let own = self.knots.drain(..).map(|knot| (knot, false));
-        let mut all: Vec<_> = own.chain(late.knots.into_iter().map(|knot| (knot, true))).collect();
-        all.sort_by_key(|(knot, _)| knot.time);
+
+        let earlier_knots = self.knots.drain(..).map(|knot| (knot, false));
+        let late_knots = late.knots.into_iter().map(|knot| (knot, true));
+        let mut merged: Vec<_> = earlier_knots.chain(late_knots).collect();
+        merged.sort_by_key(|(knot, _)| knot.time);
+
         let mut last_is_late = false;
-        for (knot, is_late) in all {
+        for (knot, is_late) in merged {
             match self.knots.last_mut() {
-                Some(Knot { stretch: Some(stretch), value, .. }) if is_late != last_is_late => {
-                    if stretch.summary.is_some() || knot.value != *value || knot.summary().is_some()
-                    {
-                        let mean = value.as_f64().unwrap_or_default();
-                        let steady =
-                            Summary { step_mean: mean, linear_mean: mean, ..Summary::default() };
-                        stretch.summary.get_or_insert(steady).is_estimate = true;
-                    }
+                // A stretch reaches to the next knot of its own trace, and cannot be split by a
+                // knot of the other.
+                Some(last) if last.stretch.is_some() && is_late != last_is_late => {
+                    last.absorb(&knot)
                 }
+                // The signal is unknown already.
                 Some(last) if last.value.is_null() && knot.value.is_null() => {}
                 _ => {
                     self.knots.push(knot);

@@ -1,65 +1,98 @@
-//! The stored form of a trace: a JSON array of knots, which `docs/reference/file-formats.md` describes.
+//! The stored form of a trace: a JSON array with an entry for each *knot*, which is a reading that
+//! was kept.
+//!
+//! ```text
+//! [delta, value]                          the next reading is a knot, too
+//! [delta, value, longest_gap]             a stretch of equal readings follows
+//! [delta, value, longest_gap, summary]    a stretch of changing readings follows
+//!
+//! summary = [unknown, step_mean, linear_mean, growth, [[value, duration], …], is_estimate]
+//! ```
+//!
+//! `delta` is the time since the previous knot, or since the start of the window. All durations are
+//! in nanoseconds. `docs/reference/file-formats.md` describes the format for users.
 
 use serde_json::{Value as Json, json};
 use tidewire_influxql::Value;
 
 use super::{Knot, Stretch, Summary};
 
+// These are the indices within an entry.
+const DELTA: usize = 0;
+const VALUE: usize = 1;
+const LONGEST_GAP: usize = 2;
+const SUMMARY: usize = 3;
+
 pub fn format(knots: &[Knot]) -> String {
-    let mut previous = 0;
-    let mut all = Vec::with_capacity(knots.len());
+    let mut previous_time = 0;
+    let mut entries = Vec::with_capacity(knots.len());
     for knot in knots {
-        let mut parts = vec![json!(knot.time - previous), to_json(&knot.value)];
-        parts.extend(knot.stretch.as_ref().map(|stretch| json!(stretch.longest_gap)));
-        if let Some(summary) = knot.summary() {
-            let Summary { unknown, step_mean, linear_mean, growth, states, is_estimate } = summary;
-            let states: Json =
-                states.iter().map(|(value, ns)| json!([to_json(value), ns])).collect();
-            parts.push(json!([unknown, step_mean, linear_mean, growth, states, is_estimate]));
+        let mut entry = vec![json!(knot.time - previous_time), to_json(&knot.value)];
+        if let Some(stretch) = &knot.stretch {
+            entry.push(json!(stretch.longest_gap));
         }
-        all.push(Json::Array(parts));
-        previous = knot.time;
+        if let Some(summary) = knot.summary() {
+            entry.push(format_summary(summary));
+        }
+        entries.push(Json::Array(entry));
+        previous_time = knot.time;
     }
-    Json::Array(all).to_string()
+    Json::Array(entries).to_string()
 }
 
-/// `None` if it is no trace. Anybody who may write can put text into a rollup's table.
+fn format_summary(summary: &Summary) -> Json {
+    let Summary { unknown, step_mean, linear_mean, growth, states, is_estimate } = summary;
+    let states: Json = states.iter().map(|(value, ns)| json!([to_json(value), ns])).collect();
+    json!([unknown, step_mean, linear_mean, growth, states, is_estimate])
+}
+
+/// Returns `None` if the text is no valid trace. Any client that may write can put text into a
+/// rollup's table, so nothing in it is trusted.
 pub fn parse(text: &str) -> Option<Vec<Knot>> {
-    let all: Vec<Json> = serde_json::from_str(text).ok()?;
-    let mut knots = Vec::with_capacity(all.len());
+    let entries: Vec<Json> = serde_json::from_str(text).ok()?;
+    let mut knots = Vec::with_capacity(entries.len());
     let mut time = 0_i64;
-    for (at, parts) in all.iter().enumerate() {
-        time = time.checked_add(duration(&parts[0])?)?;
+    for (index, entry) in entries.iter().enumerate() {
+        // Indexing JSON does not panic: a missing item reads as null.
+        time = time.checked_add(duration(&entry[DELTA])?)?;
+
         let mut stretch = None;
-        if let Some(longest_gap) = duration(&parts[2]) {
-            let length = duration(&all.get(at + 1)?[0])?;
-            let summary = match parts.get(3) {
+        if let Some(longest_gap) = duration(&entry[LONGEST_GAP]) {
+            let next_entry = entries.get(index + 1)?;
+            let length = duration(&next_entry[DELTA])?;
+            let summary = match entry.get(SUMMARY) {
                 Some(summary) => Some(parse_summary(summary, length)?),
                 None => None,
             };
             stretch = Some(Box::new(Stretch { longest_gap, summary }));
         }
-        knots.push(Knot { time, value: from_json(&parts[1]), stretch });
+        knots.push(Knot { time, value: from_json(&entry[VALUE]), stretch });
     }
     Some(knots)
 }
 
-fn parse_summary(parts: &Json, length: i64) -> Option<Summary> {
-    let unknown = duration(&parts[0]).filter(|unknown| *unknown <= length)?;
-    let mut rest = length - unknown;
+/// Parses a summary, whose durations together must fit into the `length` of its stretch.
+fn parse_summary(summary: &Json, length: i64) -> Option<Summary> {
+    let [unknown, step_mean, linear_mean, growth, stored_states, is_estimate] =
+        summary.as_array()?.first_chunk()?;
+    let unknown = duration(unknown).filter(|unknown| *unknown <= length)?;
+
+    let mut time_left = length - unknown;
     let mut states = Vec::new();
-    for state in parts[4].as_array()? {
-        let lasted = duration(&state[1]).filter(|lasted| *lasted <= rest)?;
-        rest -= lasted;
-        states.push((from_json(&state[0]), lasted));
+    for state in stored_states.as_array()? {
+        let [value, lasted] = state.as_array()?.first_chunk()?;
+        let lasted = duration(lasted).filter(|lasted| *lasted <= time_left)?;
+        time_left -= lasted;
+        states.push((from_json(value), lasted));
     }
+
     Some(Summary {
         unknown,
-        step_mean: parts[1].as_f64()?,
-        linear_mean: parts[2].as_f64()?,
-        growth: parts[3].as_f64()?,
+        step_mean: step_mean.as_f64()?,
+        linear_mean: linear_mean.as_f64()?,
+        growth: growth.as_f64()?,
         states,
-        is_estimate: parts[5].as_bool()?,
+        is_estimate: is_estimate.as_bool()?,
     })
 }
 
@@ -82,9 +115,9 @@ fn from_json(value: &Json) -> Value {
     match value {
         Json::Bool(flag) => Value::Boolean(*flag),
         Json::String(text) => Value::Text(text.as_str().into()),
-        _ => {
-            let whole = value.as_i64().map(Value::Integer).or(value.as_u64().map(Value::Unsigned));
-            whole.or(value.as_f64().map(Value::Float)).unwrap_or_default()
-        }
+        Json::Number(number) if let Some(integer) = number.as_i64() => Value::Integer(integer),
+        Json::Number(number) if let Some(integer) = number.as_u64() => Value::Unsigned(integer),
+        Json::Number(number) if let Some(float) = number.as_f64() => Value::Float(float),
+        _ => Value::Null,
     }
 }
