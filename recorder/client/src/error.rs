@@ -1,4 +1,4 @@
-//! What can go wrong, and what to do about it.
+//! The errors of the client and of its buffer. Their messages name a remedy where there is one.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ pub enum ClientError {
     /// Text that is no address of a server.
     #[error("`{server}` is not a server address: {what}; write http://HOST:8080")]
     Server {
-        /// As given.
+        /// The text that was given as the address.
         server: String,
         /// What is wrong with it.
         what: String,
@@ -23,18 +23,18 @@ pub enum ClientError {
         /// What is wrong and what to do.
         what: String,
     },
-    /// The token holds what no header can.
+    /// The token has characters that an HTTP header cannot hold.
     #[error("the token holds characters that cannot be sent: a token is one line of plain text")]
     Token,
-    /// The server rejects the query: its message.
+    /// The server rejects the query with this message.
     #[error("{0}")]
     Refused(String),
     /// The server has not taken the lines in time. Some of them may be stored.
     #[error("{server}: {why}")]
     Away {
-        /// Its address.
+        /// The server's address.
         server: String,
-        /// Its last response, or why there is none.
+        /// The server's last response, or why there is none.
         why: String,
     },
 }
@@ -72,9 +72,9 @@ pub enum BufferError {
     /// A line that is longer than any server takes.
     #[error("a line of {length} bytes; the limit is {most}")]
     TooLong {
-        /// Its length.
+        /// The line's length in bytes.
         length: usize,
-        /// The limit.
+        /// The greatest allowed length in bytes.
         most: usize,
     },
     /// An I/O error.
@@ -90,6 +90,7 @@ pub enum BufferError {
 }
 
 impl BufferError {
+    /// Returns a function for `map_err`. `doing` completes the words "cannot …" in the message.
     pub(crate) fn io(path: &Path, doing: &'static str) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::Io { path, doing, source }

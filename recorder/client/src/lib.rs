@@ -1,8 +1,8 @@
 //! A client that writes points to a Tidewire server, with a store-and-forward buffer on disk.
 //!
-//! A [`Buffer`] accepts lines of InfluxDB's line protocol at any time. It keeps them in a folder and sends them when the server is
-//! reachable, the oldest first. Nothing is lost or duplicated when the server restarts, the link breaks, or this program is killed
-//! and restarted.
+//! A [`Buffer`] accepts lines of InfluxDB's line protocol at any time. It keeps them in a folder
+//! and sends them when the server is reachable, the oldest first. Nothing is lost or duplicated
+//! when the server restarts, the link breaks, or this program is killed and restarted.
 //!
 //! ```
 //! use std::time::Duration;
@@ -26,13 +26,15 @@
 //!
 //! [`Client::write`] sends lines without a folder, and returns when they are stored.
 //!
-//! Start reading at `client.rs`, which sends, and at `buffer/mod.rs`. docs/reference/file-formats.md describes the folder.
+//! Start reading at `client/write.rs`, which sends, and at `buffer/mod.rs`.
+//! docs/reference/file-formats.md describes the folder.
 
 mod buffer;
 mod client;
 mod deprecated;
 mod error;
 mod key;
+mod lines;
 mod options;
 mod response;
 mod retry;

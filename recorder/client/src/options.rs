@@ -10,12 +10,13 @@ pub struct ClientOptions {
     pub server: String,
     /// The database. It is created if the server does not have it.
     pub database: String,
-    /// The retention policy; empty: the database's default.
+    /// The retention policy. If it is empty, the database's default applies.
     pub policy: String,
     /// The unit of timestamps.
     pub precision: Precision,
-    /// Lines without a timestamp get the time at which the client receives them. Without this the server gives them that of the
-    /// request, and of lines with the same tags and fields only the last counts.
+    /// Lines without a timestamp get the time at which the client receives them. Without this the
+    /// server gives them that of the request, and of lines with the same tags and fields only the
+    /// last counts.
     pub stamp: bool,
     /// The API token.
     pub token: Option<String>,
@@ -28,7 +29,8 @@ pub struct ClientOptions {
     pub packing: Packing,
     /// How long the server may be silent before the connection counts as broken.
     pub timeout: Duration,
-    /// How long [`Client::write`](crate::Client::write) retries while the server does not accept lines.
+    /// How long [`Client::write`](crate::Client::write) retries while the server does not accept
+    /// lines.
     #[doc(alias = "retry_timeout")]
     pub patience: Duration,
 }
@@ -76,7 +78,7 @@ impl Precision {
         }
     }
 
-    /// Nanoseconds in one of it.
+    /// The length of the unit in nanoseconds.
     pub(crate) const fn nanos(self) -> i64 {
         match self {
             Self::Ns => 1,
@@ -90,9 +92,9 @@ impl Precision {
 /// How bodies are compressed. A server that does not support it gets them uncompressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Packing {
-    /// Not at all: the quickest on the same machine.
+    /// No compression, which is the quickest on the same machine.
     Plain,
-    /// What every server understands.
+    /// Every server understands gzip.
     #[default]
     Gzip,
     /// Smaller and quicker than gzip. InfluxDB does not know it.

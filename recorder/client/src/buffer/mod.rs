@@ -1,9 +1,14 @@
 //! A store-and-forward buffer: lines stay in a folder until the server has acknowledged them.
+//!
+//! [`Buffer::push`] appends to a `queue` of `segment` files. One thread syncs them once a second.
+//! Another (`send`) delivers them in batches, saves its progress in the `cursor` file, and keeps
+//! the lines that the server has `refused`.
 
 mod cursor;
 mod queue;
 mod record;
 mod refused;
+mod segment;
 mod send;
 
 use std::path::{Path, PathBuf};
@@ -15,11 +20,11 @@ use parking_lot::{Condvar, Mutex};
 use serde::Serialize;
 use tidewire_log::{FolderLock, LockError};
 
-use crate::client::lines;
+use crate::lines::points;
 use crate::{BufferError, Client};
 use cursor::CursorFile;
-use queue::Queue;
-use send::Sender;
+use queue::{LineQueue, PendingSync};
+use send::BatchSender;
 
 /// How long lines may stay in the page cache only.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
@@ -66,7 +71,7 @@ pub enum WhenFull {
 pub struct Status {
     /// Lines that the server does not have yet.
     pub waiting_lines: u64,
-    /// Bytes of them.
+    /// The size of those lines in the folder.
     pub waiting_bytes: u64,
     /// Lines that the server has stored.
     pub sent_lines: u64,
@@ -85,9 +90,9 @@ pub struct Status {
 /// A time in which the server does not accept lines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Outage {
-    /// Since when, in ns since the Unix epoch.
+    /// When the outage began, in ns since the Unix epoch.
     pub since: i64,
-    /// Its response, or why there is none.
+    /// The server's response, or why there is none.
     pub why: String,
 }
 
@@ -95,37 +100,39 @@ pub struct Outage {
 ///
 /// All threads may use it. Dropping it is like [`close`](Self::close) without waiting.
 pub struct Buffer {
-    shared: Arc<Shared>,
+    context: Arc<BufferContext>,
     threads: Vec<JoinHandle<()>>,
 }
 
 /// What the callers and the threads of a buffer share.
-struct Shared {
+struct BufferContext {
     dir: PathBuf,
     client: Client,
     options: BufferOptions,
+    /// The query string for `/write` under which new lines are queued.
     destination: Arc<str>,
-    state: Mutex<State>,
+    state: Mutex<BufferState>,
     /// Wakes the sender: there are lines, or the buffer is closing.
     wakeup: Condvar,
-    /// All is sent.
-    empty: Condvar,
+    /// Wakes [`Buffer::close`] when all lines are sent.
+    drained: Condvar,
     /// Serialises syncs, so that concurrent callers share one.
     syncing: Mutex<()>,
     _lock: FolderLock,
 }
 
-struct State {
-    queue: Queue,
+struct BufferState {
+    queue: LineQueue,
     /// The buffer is closing: send without delay.
-    hurry: bool,
-    stop: bool,
-    sent: u64,
-    refused: u64,
+    is_closing: bool,
+    /// The threads must end, whether or not lines are left.
+    must_stop: bool,
+    sent_lines: u64,
+    refused_lines: u64,
     last_refusal: Option<String>,
-    away: Option<Outage>,
+    outage: Option<Outage>,
     /// Whether the last append failed.
-    failed: bool,
+    has_append_failed: bool,
 }
 
 impl Buffer {
@@ -140,40 +147,39 @@ impl Buffer {
     ) -> Result<Self, BufferError> {
         let dir = dir.as_ref().to_owned();
         std::fs::create_dir_all(&dir).map_err(BufferError::io(&dir, "make it"))?;
-        let lock = FolderLock::exclusive(&dir).and_then(FolderLock::with_pid);
-        let lock = lock.map_err(|error| match error {
-            LockError::Held(pid) => BufferError::Locked { dir: dir.clone(), pid },
-            LockError::Io(action, e) => BufferError::io(&dir.join(FolderLock::FILE), action)(e),
-        })?;
+        let lock = lock_folder(&dir)?;
         let path = dir.join("sent");
         let (file, cursor) = CursorFile::open(&path).map_err(BufferError::io(&path, "open it"))?;
-        let queue = Queue::open(&dir, &options, &cursor)?;
-        let state = State {
+        let queue = LineQueue::open(&dir, &options, &cursor)?;
+
+        let state = BufferState {
             queue,
-            hurry: false,
-            stop: false,
-            sent: 0,
-            refused: 0,
+            is_closing: false,
+            must_stop: false,
+            sent_lines: 0,
+            refused_lines: 0,
             last_refusal: None,
-            away: None,
-            failed: false,
+            outage: None,
+            has_append_failed: false,
         };
-        let shared = Arc::new(Shared {
+        let context = Arc::new(BufferContext {
             destination: client.destination().into(),
             dir,
             client,
             options,
             state: Mutex::new(state),
             wakeup: Condvar::new(),
-            empty: Condvar::new(),
+            drained: Condvar::new(),
             syncing: Mutex::new(()),
             _lock: lock,
         });
-        let mut buffer = Self { shared, threads: Vec::new() };
-        let sender = Sender::new(buffer.shared.clone(), file, cursor);
+
+        // If the second thread cannot start, dropping the buffer stops the first.
+        let mut buffer = Self { context, threads: Vec::new() };
+        let sender = BatchSender::new(buffer.context.clone(), file, cursor);
         buffer.spawn("send lines", move || sender.run())?;
-        let shared = buffer.shared.clone();
-        buffer.spawn("sync lines", move || shared.sync_periodically())?;
+        let context = buffer.context.clone();
+        buffer.spawn("sync lines", move || context.sync_periodically())?;
         Ok(buffer)
     }
 
@@ -183,22 +189,25 @@ impl Buffer {
         work: impl FnOnce() + Send + 'static,
     ) -> Result<(), BufferError> {
         let thread = std::thread::Builder::new().name(name.into()).spawn(work);
-        self.threads.push(thread.map_err(BufferError::io(&self.shared.dir, "begin to send"))?);
+        self.threads.push(thread.map_err(BufferError::io(&self.context.dir, "begin to send"))?);
         Ok(())
     }
 
-    /// Appends one or more lines. When it returns they survive the end of this program, `kill -9` included, and about a second
-    /// later also a power failure ([`sync`](Self::sync) waits for that).
+    /// Appends one or more lines. When it returns they survive the end of this program, `kill -9`
+    /// included, and about a second later also a power failure ([`sync`](Self::sync) waits for
+    /// that).
     ///
     /// Empty lines and comments are left out. Malformed lines are reported later, by the server.
     ///
     /// # Errors
-    /// The folder or its disk is full ([`BufferError::is_full`]), or a line is too long. No line is appended then.
+    /// The folder or its disk is full ([`BufferError::is_full`]), or a line is too long. No line is
+    /// appended then.
     pub fn push(&self, text: impl AsRef<[u8]>) -> Result<(), BufferError> {
-        let shared = &*self.shared;
-        let text = shared.client.stamped(text.as_ref());
-        let (mut records, mut count) = (Vec::with_capacity(text.len() + 16), 0);
-        for line in lines(&text) {
+        let context = &*self.context;
+        let text = context.client.with_timestamps(text.as_ref());
+        let mut records = Vec::with_capacity(text.len() + 16);
+        let mut line_count = 0;
+        for line in points(&text) {
             if line.len() > record::MAX_LINE_BYTES {
                 return Err(BufferError::TooLong {
                     length: line.len(),
@@ -206,31 +215,22 @@ impl Buffer {
                 });
             }
             record::put(&mut records, line);
-            count += 1;
+            line_count += 1;
         }
-        if count == 0 {
+        if line_count == 0 {
             return Ok(());
         }
-        let mut state = shared.state.lock();
-        let before = state.queue.waiting_bytes();
-        state.queue.add(&shared.destination, &records, count).map_err(|error| match error {
-            BufferError::Full { dir, waiting, limit, .. } => {
-                let why = state.away.as_ref().map(|away| away.why.clone());
-                BufferError::Full { dir, waiting, limit, why }
-            }
-            other => {
-                // The caller may retry silently, so the first error is logged.
-                if !std::mem::replace(&mut state.failed, true) {
-                    tracing::warn!("{other}");
-                }
-                other
-            }
-        })?;
-        state.failed = false;
+
+        let mut state = context.state.lock();
+        let bytes_before = state.queue.waiting_bytes();
+        state.append(&context.destination, &records, line_count)?;
+        let bytes_after = bytes_before + records.len() as u64;
+
         // The sender sleeps until there is a line, and then until there is a full batch.
-        let batch_bytes = shared.options.batch_bytes as u64;
-        if before == 0 || (before < batch_bytes && before + records.len() as u64 >= batch_bytes) {
-            shared.wakeup.notify_all();
+        let batch_bytes = context.options.batch_bytes as u64;
+        let has_filled_batch = bytes_before < batch_bytes && bytes_after >= batch_bytes;
+        if bytes_before == 0 || has_filled_batch {
+            context.wakeup.notify_all();
         }
         Ok(())
     }
@@ -238,43 +238,50 @@ impl Buffer {
     /// Returns when all lines pushed so far are on disk. Concurrent callers share one sync.
     ///
     /// # Errors
-    /// The disk has failed. Lines that the server does not have yet may be lost when the power fails.
+    /// The disk has failed. Lines that the server does not have yet may be lost when the power
+    /// fails.
     pub fn sync(&self) -> Result<(), BufferError> {
-        self.shared.sync()
+        self.context.sync()
     }
 
     /// The backlog and the counters.
     pub fn status(&self) -> Status {
-        self.shared.status()
+        self.context.status()
     }
 
-    /// Sends the remaining lines for at most `max_wait`, and returns the final status. Unsent lines stay in the folder, for the
-    /// next opening.
+    /// Sends the remaining lines for at most `max_wait`, and returns the final status. Unsent lines
+    /// stay in the folder, for the next opening.
     ///
     /// # Errors
-    /// As [`sync`](Self::sync).
+    /// The final [`sync`](Self::sync) has failed.
     pub fn close(mut self, max_wait: Duration) -> Result<Status, BufferError> {
-        let until = Instant::now() + max_wait;
-        let mut state = self.shared.state.lock();
-        state.hurry = true;
-        self.shared.wakeup.notify_all();
-        while state.queue.waiting_lines() > 0
-            && !self.shared.empty.wait_until(&mut state, until).timed_out()
-        {}
+        let deadline = Instant::now() + max_wait;
+        let mut state = self.context.state.lock();
+        state.is_closing = true;
+        self.context.wakeup.notify_all();
+        while state.queue.waiting_lines() > 0 {
+            if self.context.drained.wait_until(&mut state, deadline).timed_out() {
+                break;
+            }
+        }
         drop(state);
+
         self.stop();
-        self.shared.sync()?;
-        Ok(self.shared.status())
+        self.context.sync()?;
+        Ok(self.context.status())
     }
 
+    /// Ends the threads, and aborts a request that is in flight.
     fn stop(&mut self) {
-        self.shared.state.lock().stop = true;
-        self.shared.wakeup.notify_all();
-        self.shared.client.disconnect();
-        let until = Instant::now() + STOP_TIMEOUT;
+        self.context.state.lock().must_stop = true;
+        self.context.wakeup.notify_all();
+        self.context.client.disconnect();
+
+        // `join` has no timeout, so the threads are polled.
+        let deadline = Instant::now() + STOP_TIMEOUT;
         for thread in self.threads.drain(..) {
             thread.thread().unpark();
-            while !thread.is_finished() && Instant::now() < until {
+            while !thread.is_finished() && Instant::now() < deadline {
                 std::thread::sleep(Duration::from_millis(1));
             }
         }
@@ -287,19 +294,21 @@ impl Drop for Buffer {
     }
 }
 
-impl Shared {
+impl BufferContext {
     fn sync(&self) -> Result<(), BufferError> {
+        // The goal is fixed before waiting for a turn, so that another caller's sync can reach it.
         let wanted = self.state.lock().queue.written();
         let _turn = self.syncing.lock();
-        let Some((file, written)) = self.state.lock().queue.unsynced(wanted)? else {
-            return Ok(());
-        };
-        let synced = file.sync_data();
-        self.state.lock().queue.now_synced(written, synced)
+        let pending = self.state.lock().queue.pending_sync(wanted)?;
+        let Some(PendingSync { file, written }) = pending else { return Ok(()) };
+
+        // The state is unlocked here, so lines can be pushed while the disk works.
+        let result = file.sync_data();
+        self.state.lock().queue.record_sync(written, result)
     }
 
     fn sync_periodically(&self) {
-        while !self.state.lock().stop {
+        while !self.state.lock().must_stop {
             std::thread::park_timeout(SYNC_INTERVAL);
             if let Err(error) = self.sync() {
                 tracing::debug!("{error}");
@@ -312,11 +321,48 @@ impl Shared {
         Status {
             waiting_lines: state.queue.waiting_lines(),
             waiting_bytes: state.queue.waiting_bytes(),
-            sent_lines: state.sent,
-            refused_lines: state.refused,
-            dropped_lines: state.queue.dropped,
+            sent_lines: state.sent_lines,
+            refused_lines: state.refused_lines,
+            dropped_lines: state.queue.dropped_lines,
             last_refusal: state.last_refusal.clone(),
-            away: state.away.clone(),
+            away: state.outage.clone(),
         }
     }
+}
+
+impl BufferState {
+    fn append(
+        &mut self,
+        destination: &Arc<str>,
+        records: &[u8],
+        line_count: u64,
+    ) -> Result<(), BufferError> {
+        match self.queue.add(destination, records, line_count) {
+            Ok(()) => {
+                self.has_append_failed = false;
+                Ok(())
+            }
+            Err(BufferError::Full { dir, waiting, limit, .. }) => {
+                let why = self.outage.as_ref().map(|outage| outage.why.clone());
+                Err(BufferError::Full { dir, waiting, limit, why })
+            }
+            Err(error) => {
+                // The caller may retry silently, so the first error is logged.
+                if !self.has_append_failed {
+                    self.has_append_failed = true;
+                    tracing::warn!("{error}");
+                }
+                Err(error)
+            }
+        }
+    }
+}
+
+fn lock_folder(dir: &Path) -> Result<FolderLock, BufferError> {
+    FolderLock::exclusive(dir).and_then(FolderLock::with_pid).map_err(|error| match error {
+        LockError::Held(pid) => BufferError::Locked { dir: dir.to_owned(), pid },
+        LockError::Io(action, source) => {
+            BufferError::io(&dir.join(FolderLock::FILE), action)(source)
+        }
+    })
 }

@@ -1,4 +1,5 @@
-//! The buffer's framing: one line in each frame.
+//! The records in the buffer's segment files. Each is a length, a CRC-32, and one line without its
+//! line feed.
 
 use tidewire_log::{Framing, Layout, PREFIX_BYTES};
 
@@ -7,28 +8,34 @@ pub const MAX_LINE_BYTES: usize = 16 << 20;
 /// Empty lines are never written: a length of 0 is a hole in a file that was being written.
 pub const LAYOUT: Layout = Layout { lengths: 1..=MAX_LINE_BYTES, uncounted: 0 };
 
+/// Appends the record of a line.
 pub fn put(out: &mut Vec<u8>, line: &[u8]) {
     LAYOUT.put(out, |out| out.extend_from_slice(line));
 }
 
-pub fn length(line: &[u8]) -> usize {
+/// The size of a line's record.
+pub fn framed_len(line: &[u8]) -> usize {
     PREFIX_BYTES + line.len()
 }
 
-/// The bytes of a segment.
-pub struct Lines<'a>(pub &'a [u8]);
+/// Lets a [`tidewire_log::Scanner`] read the lines in the bytes of a segment.
+pub struct SegmentBytes<'a>(pub &'a [u8]);
 
-impl<'a> Framing for Lines<'a> {
+impl<'a> Framing for SegmentBytes<'a> {
     type Record = &'a [u8];
 
-    fn read(&self, at: usize) -> Option<(&'a [u8], usize)> {
-        LAYOUT.body(self.0.get(at..)?).map(|line| (line, at + length(line)))
+    /// Returns the line of an intact record, and the offset of the next record.
+    fn read(&self, offset: usize) -> Option<(&'a [u8], usize)> {
+        let line = LAYOUT.body(self.0.get(offset..)?)?;
+        Some((line, offset + framed_len(line)))
     }
 
-    /// Tries the damaged record's declared end first: usually its length is intact.
-    fn resync(&self, at: usize) -> Option<usize> {
-        let declared = LAYOUT.frame_len(self.0.get(at..)?).map(|len| at + len);
-        declared.into_iter().chain(at + 1..self.0.len()).find(|at| self.read(*at).is_some())
+    /// Finds the next intact record after a damaged one.
+    fn resync(&self, offset: usize) -> Option<usize> {
+        // Usually the damaged record's length is intact, so its declared end is tried first.
+        let declared_end = LAYOUT.frame_len(self.0.get(offset..)?).map(|len| offset + len);
+        let mut candidates = declared_end.into_iter().chain(offset + 1..self.0.len());
+        candidates.find(|candidate| self.read(*candidate).is_some())
     }
 }
 
@@ -56,7 +63,7 @@ mod tests {
             // Cut off, and with zeros where nothing was written.
             let hole = [&bytes[..length], &[0; 40]].concat();
             for bytes in [&bytes[..length], &hole[..]] {
-                let mut records = Scanner::new(Lines(bytes), 0);
+                let mut records = Scanner::new(SegmentBytes(bytes), 0);
                 assert_eq!((records.by_ref().count(), records.end()), (whole, end), "{length}");
             }
         }
@@ -68,7 +75,7 @@ mod tests {
         for (at, bit) in (ends[0]..ends[1]).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
             let mut bytes = bytes.clone();
             bytes[at] ^= 1 << bit;
-            let mut records = Scanner::new(Lines(&bytes), 0);
+            let mut records = Scanner::new(SegmentBytes(&bytes), 0);
             let lines: Vec<_> = records.by_ref().map(|it| (it.record, it.skipped)).collect();
             let expected = [(&b"a f=1"[..], 0), (b"c f=3", ends[1] - ends[0])];
             assert_eq!(
@@ -82,7 +89,7 @@ mod tests {
     #[test]
     fn a_damaged_last_line_differs_from_a_torn_one() {
         let ends_damaged = |bytes: &[u8]| {
-            let mut records = Scanner::new(Lines(bytes), 0);
+            let mut records = Scanner::new(SegmentBytes(bytes), 0);
             assert_eq!(records.by_ref().count(), 2);
             !LAYOUT.is_torn(bytes, records.end(), TornWrite::Lenient)
         };

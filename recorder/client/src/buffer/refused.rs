@@ -6,77 +6,107 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use tidewire_line::{parse, shown};
+use tidewire_line::shown;
 
+use crate::lines::{count_line_feeds, parse_point};
 use crate::response::{LineError, Refusal};
 
-const NAME: &str = "refused.txt";
-const OLD: &str = "refused.old.txt";
+const FILE_NAME: &str = "refused.txt";
+const ROTATED_FILE_NAME: &str = "refused.old.txt";
 /// At this size the file is rotated.
 const MAX_FILE_BYTES: u64 = 8 << 20;
 
 /// Appends the rejected lines of a batch. Returns the error of the last one.
-pub fn note(dir: &Path, destination: &str, batch: &[u8], refusal: &Refusal) -> io::Result<String> {
-    let path = rotate(dir)?;
-    let (mut out, mut last, mut listed) = (Vec::new(), String::new(), 0);
+pub fn append(
+    dir: &Path,
+    destination: &str,
+    batch: &[u8],
+    refusal: &Refusal,
+) -> io::Result<String> {
+    let path = rotate_if_full(dir)?;
     let now = jiff::Timestamp::now();
+    let heading = format!("# {now:.0} {destination}");
     let lines: Vec<&[u8]> = tidewire_line::lines(batch).collect();
-    let mut add = |line: &[u8], out: &mut Vec<u8>| {
-        out.extend_from_slice(line);
-        out.push(b'\n');
-        listed += 1;
-    };
-    for LineError { line, reason } in &refusal.mistakes {
-        last = shown(reason.as_str());
-        writeln!(out, "# {now:.0} {destination}: {last}")?;
-        if let Some(line) = line.and_then(|number| self::line(&lines, number)) {
-            last += &format!(": {}", String::from_utf8_lossy(line));
-            add(line, &mut out);
+    let mut entry = RefusalEntry::default();
+
+    let mut last_error = String::new();
+    for LineError { line: number, reason } in &refusal.errors {
+        last_error = shown(reason.as_str());
+        writeln!(entry.text, "{heading}: {last_error}")?;
+        if let Some(line) = number.and_then(|number| line_by_number(&lines, number)) {
+            last_error += &format!(": {}", String::from_utf8_lossy(line));
+            entry.add_line(line);
         }
     }
-    let of_these = |line: &&&[u8]| {
-        let line = std::str::from_utf8(line).ok().and_then(|line| parse(line).ok()).flatten();
-        line.is_some_and(|line| refusal.measurements.iter().any(|name| *name == line.measurement))
-    };
-    match refusal.lines {
-        None => lines.iter().for_each(|line| add(line, &mut out)),
-        Some(_) if !refusal.measurements.is_empty() => {
-            lines.iter().filter(of_these).for_each(|line| add(line, &mut out));
+
+    // The server names no single lines if it refuses the whole batch or whole measurements.
+    let is_whole_batch = refusal.lines.is_none();
+    for line in &lines {
+        if is_whole_batch || belongs_to(line, &refusal.measurements) {
+            entry.add_line(line);
         }
-        Some(_) => {}
     }
-    if let Some(more) =
-        refusal.lines.and_then(|lines| lines.checked_sub(listed)).filter(|it| *it > 0)
-    {
+
+    let unlisted = refusal.lines.unwrap_or(0).saturating_sub(entry.listed_lines);
+    if unlisted > 0 {
         writeln!(
-            out,
-            "# {now:.0} {destination}: the server does not say which {more} others it refused"
+            entry.text,
+            "{heading}: the server does not say which {unlisted} others it refused"
         )?;
     }
-    OpenOptions::new().create(true).append(true).open(path)?.write_all(&out)?;
-    Ok(shown(last))
+
+    OpenOptions::new().create(true).append(true).open(path)?.write_all(&entry.text)?;
+    Ok(shown(last_error))
 }
 
-fn rotate(dir: &Path) -> io::Result<PathBuf> {
-    let path = dir.join(NAME);
+/// What the file gets for one batch.
+#[derive(Default)]
+struct RefusalEntry {
+    text: Vec<u8>,
+    listed_lines: u64,
+}
+
+impl RefusalEntry {
+    fn add_line(&mut self, line: &[u8]) {
+        self.text.extend_from_slice(line);
+        self.text.push(b'\n');
+        self.listed_lines += 1;
+    }
+}
+
+fn belongs_to(line: &[u8], measurements: &[String]) -> bool {
+    if measurements.is_empty() {
+        return false;
+    }
+    parse_point(line)
+        .is_some_and(|point| measurements.iter().any(|name| *name == point.measurement))
+}
+
+/// Returns the path to append to. Only one rotated file is kept.
+fn rotate_if_full(dir: &Path) -> io::Result<PathBuf> {
+    let path = dir.join(FILE_NAME);
     if fs::metadata(&path).is_ok_and(|file| file.len() > MAX_FILE_BYTES) {
-        fs::rename(&path, dir.join(OLD))?;
+        fs::rename(&path, dir.join(ROTATED_FILE_NAME))?;
     }
     Ok(path)
 }
 
-/// The line that begins at a number, from 1. Line feeds in strings count.
-fn line<'a>(lines: &[&'a [u8]], number: u64) -> Option<&'a [u8]> {
-    let mut at = 1;
-    lines.iter().copied().find(|line| {
-        let here = at;
-        at += 1 + line.iter().filter(|byte| **byte == b'\n').count() as u64;
-        here == number
-    })
+/// Finds a line by the server's numbering, which starts at 1 and also counts line feeds in strings.
+fn line_by_number<'a>(lines: &[&'a [u8]], wanted: u64) -> Option<&'a [u8]> {
+    let mut number = 1;
+    for line in lines {
+        if number == wanted {
+            return Some(line);
+        }
+        number += 1 + count_line_feeds(line);
+    }
+    None
 }
 
 #[cfg(test)]
 mod tests {
+    use tidewire_line::parse;
+
     use super::*;
 
     #[test]
@@ -84,11 +114,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let batch = b"a f=1\nb f=\"two\nlines\"\nc f=\nd f=true\ne f=1\n";
         let line_error = |line, reason: &str| LineError { line: Some(line), reason: reason.into() };
-        let mistakes =
+        let errors =
             vec![line_error(4, "column 5: expected a value"), line_error(5, "`f`: wrong\ntype")];
-        let some = Refusal { lines: Some(4), mistakes, ..Refusal::default() };
-        assert_eq!(note(dir.path(), "db=x", batch, &some).unwrap(), "`f`: wrong\\ntype: d f=true");
-        let text = fs::read_to_string(dir.path().join(NAME)).unwrap();
+        let some = Refusal { lines: Some(4), errors, ..Refusal::default() };
+        assert_eq!(
+            append(dir.path(), "db=x", batch, &some).unwrap(),
+            "`f`: wrong\\ntype: d f=true"
+        );
+        let text = fs::read_to_string(dir.path().join(FILE_NAME)).unwrap();
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!((lines.len(), lines[1], lines[3]), (5, "c f=", "d f=true"), "{text}");
         assert!(lines[0].starts_with("# 20") && lines[0].contains("Z db=x: column 5"), "{text}");
@@ -96,9 +129,9 @@ mod tests {
         assert_eq!(parse(lines[0]), Ok(None), "a comment");
 
         let last = |refusal: &Refusal| {
-            fs::remove_file(dir.path().join(NAME)).unwrap();
-            note(dir.path(), "db=x", batch, refusal).unwrap();
-            let text = fs::read_to_string(dir.path().join(NAME)).unwrap();
+            fs::remove_file(dir.path().join(FILE_NAME)).unwrap();
+            append(dir.path(), "db=x", batch, refusal).unwrap();
+            let text = fs::read_to_string(dir.path().join(FILE_NAME)).unwrap();
             text.split_once('\n').unwrap().1.to_owned()
         };
         let all = Refusal::all("HTTP 413".into());
@@ -114,7 +147,7 @@ mod tests {
         let all = Refusal::all("no".into());
         let batch = vec![b'x'; MAX_FILE_BYTES as usize / 2];
         for _ in 0..9 {
-            note(dir.path(), "db=x", &batch, &all).unwrap();
+            append(dir.path(), "db=x", &batch, &all).unwrap();
         }
         let files = fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().metadata().unwrap());
         assert!(files.map(|file| file.len()).sum::<u64>() <= 4 * MAX_FILE_BYTES);
