@@ -1,4 +1,7 @@
 //! Admission control: limits on concurrent requests and on the memory of their bodies.
+//!
+//! The server has a [`Limiter`] for each kind of work, such as writes and queries, and one
+//! [`MemoryPool`]. A request beyond a limit gets status 503, which tells its client to retry.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::response::ApiError;
+use crate::api_error::ApiError;
 
 /// How long a request waits for a permit.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,20 +36,29 @@ impl Limiter {
             _ => Err(ApiError::busy("too many requests are in progress")),
         }
     }
+
+    /// Waits for a permit, and runs a job with it on a blocking thread.
+    pub async fn run_blocking<T: Send + 'static>(
+        &self,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
+        self.acquire().await?.run_blocking(job).await
+    }
 }
 
 impl Permit {
-    /// Runs blocking or CPU-heavy work on its own thread, and then releases the permit.
-    pub fn work<T: Send + 'static>(
+    /// Runs blocking or CPU-heavy work on its own thread, and then releases the permit. The work
+    /// starts at once, and goes on even if the returned future is dropped.
+    pub fn run_blocking<T: Send + 'static>(
         self,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = Result<T, ApiError>> {
-        let done = spawn_blocking(move || {
+        let task = spawn_blocking(move || {
             let _permit = self.0;
             job()
         });
         async {
-            done.await.map_err(|error| {
+            task.await.map_err(|error| {
                 tracing::error!(%error, "a request handler panicked");
                 ApiError::new(500, "the server failed to handle this request; see its log")
             })
@@ -64,7 +76,7 @@ pub struct MemoryPool {
 /// Bytes reserved from a [`MemoryPool`], released on drop.
 #[derive(Debug)]
 pub struct Reservation {
-    memory: Arc<MemoryPool>,
+    pool: Arc<MemoryPool>,
     bytes: usize,
 }
 
@@ -73,18 +85,21 @@ impl MemoryPool {
         Arc::new(Self { limit, reserved: AtomicUsize::new(0) })
     }
 
+    /// Starts an empty reservation.
     pub fn reservation(self: &Arc<Self>) -> Reservation {
-        Reservation { memory: self.clone(), bytes: 0 }
+        Reservation { pool: self.clone(), bytes: 0 }
     }
 }
 
 impl Reservation {
-    /// Reserves more bytes, unless the pool is exhausted.
+    /// Reserves more bytes. If the pool is exhausted it fails, but the bytes still count until the
+    /// reservation is dropped.
     pub fn grow(&mut self, bytes: usize) -> Result<(), ApiError> {
-        let before = self.memory.reserved.fetch_add(bytes, Ordering::Relaxed);
+        let total = self.pool.reserved.fetch_add(bytes, Ordering::Relaxed) + bytes;
         self.bytes += bytes;
         // A request that has the pool to itself always succeeds.
-        if before + bytes > self.memory.limit && before + bytes > self.bytes {
+        let is_pool_shared = total > self.bytes;
+        if total > self.pool.limit && is_pool_shared {
             return Err(ApiError::busy("too many large requests wait in memory"));
         }
         Ok(())
@@ -95,7 +110,7 @@ impl Reservation {
         if bytes > self.bytes {
             return self.grow(bytes - self.bytes);
         }
-        self.memory.reserved.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
+        self.pool.reserved.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
         self.bytes = bytes;
         Ok(())
     }
@@ -103,6 +118,6 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.memory.reserved.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.pool.reserved.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }

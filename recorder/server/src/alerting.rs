@@ -1,4 +1,7 @@
-//! Connects the alert rules and silences among a recording's documents to the program that evaluates them.
+//! Passes the saved alert rules and silences to the program that evaluates them.
+//!
+//! The server only stores them, among the recording's documents. The program that embeds the server
+//! supplies the evaluator, as an [`Alerting`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,10 +11,10 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::api_error::ApiError;
+use crate::context::ServerContext;
 use crate::documents::{Collection, Documents};
 use crate::metrics::Metric;
-use crate::response::ApiError;
-use crate::routes::Shared;
 
 /// How soon the changes of another recorder take effect.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,26 +27,30 @@ pub trait Alerting: Send + Sync {
     /// What is wrong with it, and where.
     fn check(&self, name: &str, yaml: &str) -> Result<(), Box<dyn std::error::Error>>;
 
-    /// Replaces the saved rules, which come by name, and the silences.
+    /// Replaces the saved rules and the silences. `rules` maps each name to its YAML.
     fn configure(&self, rules: BTreeMap<String, String>, silences: Vec<Silence>);
 
-    /// An object with `rules`, `alerts`, `history` and `receivers`.
+    /// Returns an object with `rules`, `alerts`, `history` and `receivers`, for `/api/v1/alerts`.
     fn overview(&self) -> Value;
 
+    /// Queues a test notification for the receivers.
     fn send_test(&self);
 
+    /// Returns the evaluator's metrics, for `/metrics`.
     fn metrics(&self) -> Vec<Metric>;
 
-    /// What keeps alerts from reaching people.
+    /// Returns what keeps alerts from reaching people, for `/health`.
     fn warnings(&self) -> Vec<String>;
 
+    /// Ends the evaluation. The server calls this when it shuts down.
     fn stop(&self);
 }
 
+/// Holds back the notifications of some alerts for a time.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Silence {
     pub id: String,
-    /// It covers the alerts that have all of these.
+    /// The silence covers the alerts that have all of these labels.
     pub labels: BTreeMap<String, String>,
     /// The silence ends at this time, in µs since the Unix epoch.
     pub until: i64,
@@ -66,28 +73,33 @@ pub(crate) fn reload(documents: &Documents, alerting: &dyn Alerting) -> Result<(
 }
 
 /// Loads the rules, and loads them again whenever their file changes.
-pub(crate) async fn watch(shared: Arc<Shared>) {
-    let Some(alerting) = &shared.embedding.alerting else { return };
-    let documents = Documents::of(shared.store.dir());
-    let mut loaded = None;
+pub(crate) async fn watch(context: Arc<ServerContext>) {
+    let Some(alerting) = &context.embedding.alerting else { return };
+    let documents = context.documents();
+    let mut previous_stamp = None;
     loop {
-        let stamp = Some(documents.stamp());
-        let load = {
-            let documents = documents.clone();
-            let alerting = alerting.clone();
-            move || reload(&documents, &*alerting)
-        };
-        // After `block_in_place`, the timer below would panic if the server had stopped meanwhile.
-        if loaded != stamp
-            && let Ok(Err(error)) = tokio::task::spawn_blocking(load).await
+        let stamp = documents.stamp();
+        if previous_stamp != Some(stamp)
+            && let Err(error) = reload_in_background(documents.clone(), alerting.clone()).await
         {
             tracing::error!("the saved alert rules cannot be read: {}", error.text());
-            // The rules of the server's own file run all the same.
-            if loaded.is_none() {
+            // At the start, the rules of the server's own file must begin to run all the same.
+            if previous_stamp.is_none() {
                 alerting.configure(BTreeMap::new(), Vec::new());
             }
         }
-        loaded = stamp;
+        previous_stamp = Some(stamp);
         tokio::time::sleep(WATCH_INTERVAL).await;
     }
+}
+
+/// Uses `spawn_blocking`: after `block_in_place`, the timer in [`watch`] would panic if the server
+/// had stopped meanwhile.
+async fn reload_in_background(
+    documents: Documents,
+    alerting: Arc<dyn Alerting>,
+) -> Result<(), ApiError> {
+    let task = tokio::task::spawn_blocking(move || reload(&documents, &*alerting));
+    // A task that was cancelled or has panicked says nothing about the file.
+    task.await.unwrap_or(Ok(()))
 }

@@ -1,4 +1,8 @@
-//! What the server needs from the bus that its process has joined.
+//! What the server needs from the publish-subscribe bus that its process has joined.
+//!
+//! This crate does not depend on the bus. The program that embeds the server implements [`Bus`],
+//! which gives `/api/v1/graph` its nodes and topics, and carries reviews of incidents to the
+//! anomaly detectors.
 
 use std::collections::HashSet;
 
@@ -15,7 +19,8 @@ pub trait Bus: Send + Sync {
     /// The GUIDs of a topic's present writers, as the column `_writer` has them.
     fn writers(&self, topic: &str) -> Vec<String>;
 
-    /// Sends a review to the detectors, and returns whether one has confirmed it.
+    /// Sends the review of an incident at a collection point (a machine, robot or gateway) to the
+    /// detectors. Returns whether one has confirmed it.
     fn review(&self, point: &str, review: &Review) -> bool;
 }
 
@@ -56,12 +61,13 @@ pub struct Graph {
     pub mismatches: Vec<Mismatch>,
 }
 
+/// A program on the bus.
 #[derive(Clone, Debug, Serialize)]
 pub struct Node {
     pub id: String,
     pub name: String,
     pub site: String,
-    /// Its built-in kind; empty for other programs.
+    /// The name of a built-in node kind. It is empty for other programs.
     pub kind: String,
     pub state: NodeState,
 }
@@ -81,15 +87,17 @@ pub struct Topic {
     pub site: String,
     #[serde(rename = "type")]
     pub type_name: String,
+    /// The number of samples so far, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub samples: Option<u64>,
 }
 
-/// From a writer to its topic, from a topic to its reader, or between two bridges.
+/// Connects the ids of a writer and its topic, of a topic and its reader, or of two bridges.
 #[derive(Clone, Debug, Serialize)]
 pub struct Edge {
     pub from: String,
     pub to: String,
+    /// The number of samples that have taken this edge, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub samples: Option<u64>,
 }
@@ -100,18 +108,22 @@ pub struct Mismatch {
     pub topic: String,
     pub writer: String,
     pub reader: String,
+    /// The QoS policy that does not match.
     pub policy: String,
     pub text: String,
 }
 
 impl Graph {
     /// Keeps only the topics that a caller may read, with their writers and readers.
-    pub(crate) fn narrow(&mut self, may_read: impl Fn(&str) -> bool) {
+    pub(crate) fn retain_readable(&mut self, may_read: impl Fn(&str) -> bool) {
         self.topics.retain(|topic| may_read(&topic.name));
+
         let topics: HashSet<&String> = self.topics.iter().map(|topic| &topic.id).collect();
         self.edges.retain(|edge| topics.contains(&edge.from) || topics.contains(&edge.to));
         self.mismatches.retain(|mismatch| topics.contains(&mismatch.topic));
-        let ends: HashSet<&String> = self.edges.iter().flat_map(|it| [&it.from, &it.to]).collect();
-        self.nodes.retain(|node| ends.contains(&node.id));
+
+        let connected: HashSet<&String> =
+            self.edges.iter().flat_map(|edge| [&edge.from, &edge.to]).collect();
+        self.nodes.retain(|node| connected.contains(&node.id));
     }
 }

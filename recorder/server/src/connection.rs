@@ -1,4 +1,7 @@
 //! Serves one connection: detects TLS and the HTTP version, then handles its requests.
+//!
+//! HTTP/1.1 and HTTP/2 share one port. With TLS, the handshake selects the version (ALPN). Without
+//! it, the first bytes tell them apart.
 
 use std::convert::Infallible;
 use std::io;
@@ -17,16 +20,19 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use crate::connection_limit::Slot;
-use crate::routes::App;
+use crate::app::App;
+use crate::connection_limit::ConnectionSlot;
 use crate::shutdown::Shutdown;
 use crate::streaming::STALL_TIMEOUT;
-use crate::tls::Tls;
+use crate::tls::TlsServer;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The time from the first byte to the end of protocol negotiation.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// `peek` returns at once while any byte is waiting, so the rest of a preface must be polled for.
+const PREFACE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Enough of the HTTP/2 preface to distinguish it from HTTP/1.
 const HTTP2_PREFACE: &[u8] = b"PRI ";
@@ -38,48 +44,49 @@ const TLS_HANDSHAKE: u8 = 0x16;
 pub async fn serve(
     stream: TcpStream,
     peer: SocketAddr,
-    slot: Slot,
+    slot: ConnectionSlot,
     app: Arc<App>,
-    tls: Option<Arc<Tls>>,
+    tls: Option<Arc<TlsServer>>,
 ) {
     let _ = stream.set_nodelay(true);
-    // A client that does not read keeps its response in memory.
+    // A client that does not read keeps its response in memory, so the kernel is told to drop it.
     let _ = set_tcp_user_timeout(&stream, 2 * STALL_TIMEOUT.as_millis() as u32);
-    tokio::select! {
-        () = negotiate(stream, (peer, &slot), app, tls) => {}
-        () = slot.evicted() => {}
+
+    let result = tokio::select! {
+        result = negotiate_and_serve(stream, peer, &slot, app, tls) => result,
+        () = slot.evicted() => Ok(()),
+    };
+    if let Err(error) = result {
+        tracing::debug!(%peer, %error, "a connection ended early");
     }
 }
 
-type Client<'a> = (SocketAddr, &'a Slot);
-
-async fn negotiate(stream: TcpStream, peer: Client<'_>, app: Arc<App>, tls: Option<Arc<Tls>>) {
+async fn negotiate_and_serve(
+    stream: TcpStream,
+    peer: SocketAddr,
+    slot: &ConnectionSlot,
+    app: Arc<App>,
+    tls: Option<Arc<TlsServer>>,
+) -> ConnectionResult {
     let shutdown = app.shutdown().clone();
-    let first = tokio::select! {
-        first = peek_preface(&stream) => first,
-        () = shutdown.begun() => return,
+    let preface = tokio::select! {
+        preface = peek_preface(&stream) => preface?,
+        () = shutdown.begun() => None,
     };
-    let ended = match (first, tls) {
-        (Ok(Some(first)), None) => {
-            serve_http(stream, first == HTTP2_PREFACE, peer, app, shutdown).await
-        }
-        (Ok(Some(first)), Some(tls)) if first[0] == TLS_HANDSHAKE => {
-            match timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await {
-                Ok(Ok(stream)) => {
-                    let second = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-                    serve_http(stream, second, peer, app, shutdown).await
-                }
-                Ok(Err(error)) => Err(error.into()),
-                Err(late) => Err(late.into()),
-            }
-        }
-        (Ok(Some(_)), Some(_)) => reject_plaintext(stream).await,
-        (Ok(None), _) => Ok(()),
-        (Err(error), _) => Err(error.into()),
+    let Some(preface) = preface else { return Ok(()) };
+
+    let Some(tls) = tls else {
+        let is_http2 = preface == HTTP2_PREFACE;
+        return serve_http(stream, is_http2, peer, slot, app, shutdown).await;
     };
-    if let Err(error) = ended {
-        tracing::debug!(peer = %peer.0, %error, "a connection ended early");
+    if preface[0] != TLS_HANDSHAKE {
+        return reject_plaintext(stream).await;
     }
+
+    let stream = timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??;
+    let (_, session) = stream.get_ref();
+    let is_http2 = session.alpn_protocol() == Some(b"h2");
+    serve_http(stream, is_http2, peer, slot, app, shutdown).await
 }
 
 type ConnectionResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
@@ -87,23 +94,26 @@ type ConnectionResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 /// Peeks at enough bytes to detect the protocol. `None` if the connection closes first.
 async fn peek_preface(stream: &TcpStream) -> io::Result<Option<Vec<u8>>> {
     let mut bytes = [0; HTTP2_PREFACE.len()];
-    let Ok(read) = timeout(IDLE_TIMEOUT, stream.peek(&mut bytes)).await else { return Ok(None) };
-    let mut read = read?;
+    let Ok(length) = timeout(IDLE_TIMEOUT, stream.peek(&mut bytes)).await else { return Ok(None) };
+    let mut length = length?;
     // The preface may arrive in fragments.
-    for _ in 0..HANDSHAKE_TIMEOUT.as_millis() / 10 {
-        if read == 0 || read == bytes.len() || bytes[..read] != HTTP2_PREFACE[..read] {
+    for _ in 0..HANDSHAKE_TIMEOUT.as_millis() / PREFACE_POLL_INTERVAL.as_millis() {
+        let is_partial_preface =
+            (1..bytes.len()).contains(&length) && HTTP2_PREFACE.starts_with(&bytes[..length]);
+        if !is_partial_preface {
             break;
         }
-        sleep(Duration::from_millis(10)).await;
-        read = stream.peek(&mut bytes).await?;
+        sleep(PREFACE_POLL_INTERVAL).await;
+        length = stream.peek(&mut bytes).await?;
     }
-    Ok((read > 0).then(|| bytes[..read].to_vec()))
+    Ok((length > 0).then(|| bytes[..length].to_vec()))
 }
 
 async fn serve_http<S>(
     stream: S,
-    second: bool,
-    (peer, slot): Client<'_>,
+    is_http2: bool,
+    peer: SocketAddr,
+    slot: &ConnectionSlot,
     app: Arc<App>,
     shutdown: Shutdown,
 ) -> ConnectionResult
@@ -112,10 +122,12 @@ where
 {
     let stream = TokioIo::new(stream);
     let service = service_fn(|request: Request<hyper::body::Incoming>| {
-        let (app, busy) = (app.clone(), slot.begin_request());
-        let request = request.map(|body| Body::new(slot.upload(body)));
+        let app = app.clone();
+        let busy = slot.begin_request();
+        let request = request.map(|body| Body::new(slot.track_body(body)));
         async move { Ok::<_, Infallible>(app.handle(peer, request, busy).await) }
     });
+
     // hyper's HTTP/1 and HTTP/2 connections have the same methods, but no common trait.
     macro_rules! run_connection {
         ($connection:expr) => {{
@@ -127,7 +139,7 @@ where
             Ok(connection.await?)
         }};
     }
-    if second {
+    if is_http2 {
         let mut http = http2::Builder::new(TokioExecutor::new());
         http.timer(TokioTimer::new())
             .adaptive_window(true)
@@ -143,10 +155,11 @@ where
 /// Explains to a plain HTTP client that this port requires HTTPS.
 async fn reject_plaintext(stream: TcpStream) -> ConnectionResult {
     let service = service_fn(|_| async {
-        let text = "{\"error\":\"this server speaks HTTPS here: write https:// in front of its address\"}\n";
-        let mut reply = Response::new(Body::from(text));
-        *reply.status_mut() = hyper::StatusCode::BAD_REQUEST;
-        Ok::<_, Infallible>(reply)
+        let text = "{\"error\":\"this server speaks HTTPS here: write https:// in front of its \
+                    address\"}\n";
+        let mut response = Response::new(Body::from(text));
+        *response.status_mut() = hyper::StatusCode::BAD_REQUEST;
+        Ok::<_, Infallible>(response)
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HANDSHAKE_TIMEOUT).keep_alive(false);

@@ -1,4 +1,7 @@
 //! The connection limit. When it is reached, the connection that has been idle longest is evicted.
+//!
+//! Each open connection holds a *slot*. A connection is *idle* while the server has no work for it:
+//! it has no request, or its requests only wait for the client to send their bodies.
 
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -19,40 +22,69 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// All connections of a server.
 #[derive(Debug)]
-pub struct Slots {
+pub struct ConnectionSlots {
     free: Arc<Semaphore>,
     count: u32,
-    open: Mutex<(u64, HashMap<u64, Arc<Activity>>)>,
+    open: Mutex<OpenConnections>,
+}
+
+#[derive(Debug, Default)]
+struct OpenConnections {
+    last_id: u64,
+    by_id: HashMap<u64, Arc<ConnectionActivity>>,
 }
 
 #[derive(Debug)]
-struct Activity {
-    /// Open requests that do not wait for the client's body, and when the last one ended or began to wait.
-    requests: Mutex<(isize, Instant)>,
+struct ConnectionActivity {
+    requests: Mutex<BusyRequests>,
     evicted: Notify,
+}
+
+/// The open requests of a connection that do not wait for the client's body.
+#[derive(Debug)]
+struct BusyRequests {
+    /// This is negative while a body is still awaited after its request has ended.
+    count: isize,
+    /// When a request last ended, or began or ceased to wait.
+    changed: Instant,
+}
+
+impl ConnectionActivity {
+    fn change_busy_count(&self, difference: isize) {
+        let mut requests = self.requests.lock();
+        requests.count += difference;
+        requests.changed = Instant::now();
+    }
+
+    /// Since when the connection is idle, if that is long enough to evict it.
+    fn idle_since(&self) -> Option<Instant> {
+        let BusyRequests { count, changed } = *self.requests.lock();
+        (count <= 0 && changed.elapsed() >= MIN_IDLE).then_some(changed)
+    }
 }
 
 /// Counts one connection until it is dropped.
 #[derive(Debug)]
-pub struct Slot {
-    slots: Arc<Slots>,
+pub struct ConnectionSlot {
+    slots: Arc<ConnectionSlots>,
     id: u64,
-    activity: Arc<Activity>,
+    activity: Arc<ConnectionActivity>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
 /// Marks a connection as busy with a request until it is dropped.
 #[derive(Debug)]
-pub struct Busy(Arc<Activity>);
+pub struct BusyGuard(Arc<ConnectionActivity>);
 
-/// The body of a request. While the server waits for it, the request does not keep its connection busy.
-pub struct Upload {
+/// The body of a request. While the server waits for it, the request does not keep its connection
+/// busy.
+pub struct TrackedBody {
     body: Incoming,
-    activity: Arc<Activity>,
+    activity: Arc<ConnectionActivity>,
     is_waiting: bool,
 }
 
-impl Slots {
+impl ConnectionSlots {
     pub fn new(count: usize) -> Arc<Self> {
         Arc::new(Self {
             free: Arc::new(Semaphore::new(count)),
@@ -61,51 +93,54 @@ impl Slots {
         })
     }
 
-    pub async fn take(self: &Arc<Self>) -> Slot {
+    /// Waits for a slot. While none is free, it evicts idle connections.
+    pub async fn acquire(self: &Arc<Self>) -> ConnectionSlot {
         let permit = loop {
             if self.free.available_permits() == 0 {
-                self.evict();
+                self.evict_idlest();
             }
             if let Ok(permit) = timeout(RETRY_INTERVAL, self.free.clone().acquire_owned()).await {
                 break permit.ok();
             }
         };
-        let activity = Arc::new(Activity {
-            requests: Mutex::new((0, Instant::now())),
+
+        let activity = Arc::new(ConnectionActivity {
+            requests: Mutex::new(BusyRequests { count: 0, changed: Instant::now() }),
             evicted: Notify::new(),
         });
-        let (last, open) = &mut *self.open.lock();
-        *last += 1;
-        open.insert(*last, activity.clone());
-        Slot { slots: self.clone(), id: *last, activity, _permit: permit }
+        let mut open = self.open.lock();
+        open.last_id += 1;
+        let id = open.last_id;
+        open.by_id.insert(id, activity.clone());
+        ConnectionSlot { slots: self.clone(), id, activity, _permit: permit }
     }
 
     /// Closes the connection that has been idle longest, if there is one.
-    pub fn evict(&self) {
-        let open = &mut self.open.lock().1;
-        let idle = open.iter().filter_map(|(id, activity)| {
-            let (requests, since) = *activity.requests.lock();
-            (requests <= 0 && since.elapsed() >= MIN_IDLE).then_some((since, *id))
-        });
-        if let Some(activity) = idle.min().and_then(|(_, id)| open.remove(&id)) {
+    pub fn evict_idlest(&self) {
+        let mut open = self.open.lock();
+        let idle =
+            open.by_id.iter().filter_map(|(id, activity)| Some((activity.idle_since()?, *id)));
+        if let Some((_, id)) = idle.min()
+            && let Some(activity) = open.by_id.remove(&id)
+        {
             activity.evicted.notify_one();
         }
     }
 
     /// Returns when all connections have ended.
     pub async fn drained(&self) {
-        let _all = self.free.acquire_many(self.count).await;
+        let _all_slots = self.free.acquire_many(self.count).await;
     }
 }
 
-impl Slot {
-    pub fn begin_request(&self) -> Busy {
-        self.activity.requests.lock().0 += 1;
-        Busy(self.activity.clone())
+impl ConnectionSlot {
+    pub fn begin_request(&self) -> BusyGuard {
+        self.activity.requests.lock().count += 1;
+        BusyGuard(self.activity.clone())
     }
 
-    pub fn upload(&self, body: Incoming) -> Upload {
-        Upload { body, activity: self.activity.clone(), is_waiting: false }
+    pub fn track_body(&self, body: Incoming) -> TrackedBody {
+        TrackedBody { body, activity: self.activity.clone(), is_waiting: false }
     }
 
     /// Returns when the connection is evicted.
@@ -114,16 +149,16 @@ impl Slot {
     }
 }
 
-impl Upload {
+impl TrackedBody {
     fn set_waiting(&mut self, is_waiting: bool) {
-        if std::mem::replace(&mut self.is_waiting, is_waiting) != is_waiting {
-            let mut requests = self.activity.requests.lock();
-            *requests = (requests.0 + if is_waiting { -1 } else { 1 }, Instant::now());
+        if self.is_waiting != is_waiting {
+            self.is_waiting = is_waiting;
+            self.activity.change_busy_count(if is_waiting { -1 } else { 1 });
         }
     }
 }
 
-impl Body for Upload {
+impl Body for TrackedBody {
     type Data = <Incoming as Body>::Data;
     type Error = hyper::Error;
 
@@ -145,21 +180,20 @@ impl Body for Upload {
     }
 }
 
-impl Drop for Upload {
+impl Drop for TrackedBody {
     fn drop(&mut self) {
         self.set_waiting(false);
     }
 }
 
-impl Drop for Slot {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        self.slots.open.lock().1.remove(&self.id);
+        self.slots.open.lock().by_id.remove(&self.id);
     }
 }
 
-impl Drop for Busy {
+impl Drop for BusyGuard {
     fn drop(&mut self) {
-        let mut requests = self.0.requests.lock();
-        *requests = (requests.0 - 1, Instant::now());
+        self.0.change_busy_count(-1);
     }
 }

@@ -1,10 +1,11 @@
 //! What people make in the dashboard: boards, annotations, short links, alert rules and silences.
 //!
-//! Each is a named text in the recording's `boards.json`. Backups have that file, and the recorders of a cluster merge theirs. They are
-//! no rows, so they neither expire nor change the recording's time range.
+//! Each is a named text in the recording's `boards.json`. Backups have that file, and the recorders
+//! of a cluster merge theirs. They are no rows, so they neither expire nor change the recording's
+//! time range.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -14,16 +15,27 @@ use tidewire_store::files::{OsFiles, replace};
 use tidewire_store::json;
 use tidewire_store::store::now_ns;
 
-use crate::response::ApiError;
+use crate::api_error::ApiError;
 
 const FILE: &str = "boards.json";
 
-/// Each collection forgets older deletions.
+/// Each collection remembers this many deletions, and forgets older ones.
 const MAX_DELETIONS: usize = 1000;
 
 /// Held while the file changes. Only the process that has the recording open writes it.
 static CHANGING: Mutex<()> = Mutex::new(());
 
+#[derive(Debug, thiserror::Error)]
+pub enum DocumentsError {
+    #[error("cannot read {}: {source}", file.display())]
+    Read { file: PathBuf, source: io::Error },
+    #[error("cannot write {}: {source}", file.display())]
+    Write { file: PathBuf, source: io::Error },
+    #[error("{0}")]
+    InvalidExport(String),
+}
+
+/// A kind of document. Each kind has its own names and limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Collection {
     Boards,
@@ -34,7 +46,7 @@ pub enum Collection {
 }
 
 impl Collection {
-    /// IMPORTANT: this is also its key in the file.
+    /// The collection's name in messages. IMPORTANT: this is also its key in the file.
     fn name(self) -> &'static str {
         match self {
             Self::Boards => "boards",
@@ -52,7 +64,8 @@ impl Collection {
         }
     }
 
-    /// The size of all its texts is limited, since recorders compare the whole file several times a second.
+    /// The size of all its texts is limited, since recorders compare the whole file several times a
+    /// second.
     fn max_mebibytes(self) -> usize {
         if self == Self::Boards { 4 } else { 1 }
     }
@@ -87,7 +100,7 @@ struct FileContent {
 }
 
 impl FileContent {
-    fn of(&mut self, collection: Collection) -> &mut Versions {
+    fn versions(&mut self, collection: Collection) -> &mut Versions {
         match collection {
             Collection::Boards => &mut self.boards,
             other => self.collections.entry(other.name().to_owned()).or_default(),
@@ -99,10 +112,11 @@ impl FileContent {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Versions(BTreeMap<String, Version>);
 
-/// The greatest version of a name wins.
+/// In a merge the greater version wins. The derived order compares the time first and then the
+/// text, so all recorders choose the same one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Version {
-    /// In ns since the Unix epoch.
+    /// The time of the change, in ns since the Unix epoch.
     time: i64,
     /// `None` if it was deleted, so that another recorder does not bring it back.
     #[serde(rename = "yaml")]
@@ -111,7 +125,7 @@ struct Version {
 
 impl Versions {
     fn texts(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.0.iter().filter_map(|(name, it)| Some((name, it.text.as_ref()?)))
+        self.0.iter().filter_map(|(name, version)| Some((name, version.text.as_ref()?)))
     }
 
     fn get(&self, name: &str) -> Option<&String> {
@@ -119,7 +133,8 @@ impl Versions {
     }
 
     fn set(&mut self, name: &str, text: Option<String>) {
-        let earlier = self.0.get(name).map_or(0, |it| it.time);
+        // The new version must win even if the previous one came from a clock that is ahead.
+        let earlier = self.0.get(name).map_or(0, |version| version.time);
         let time = now_ns().max(earlier.saturating_add(1));
         self.0.insert(name.to_owned(), Version { time, text });
         self.forget_old_deletions();
@@ -127,7 +142,7 @@ impl Versions {
 
     fn merge(&mut self, other: Self) {
         for (name, theirs) in other.0 {
-            if self.0.get(&name).is_none_or(|own| *own < theirs) {
+            if self.0.get(&name).is_none_or(|ours| *ours < theirs) {
                 self.0.insert(name, theirs);
             }
         }
@@ -135,10 +150,14 @@ impl Versions {
     }
 
     fn forget_old_deletions(&mut self) {
-        let deleted = self.0.iter().filter(|(_, it)| it.text.is_none());
-        let mut deleted: Vec<_> = deleted.map(|(name, it)| (it.time, name.clone())).collect();
-        deleted.sort_unstable();
-        for (_, name) in deleted.iter().rev().skip(MAX_DELETIONS) {
+        let mut deletions: Vec<_> = self
+            .0
+            .iter()
+            .filter(|(_, version)| version.text.is_none())
+            .map(|(name, version)| (version.time, name.clone()))
+            .collect();
+        deletions.sort_unstable();
+        for (_, name) in deletions.iter().rev().skip(MAX_DELETIONS) {
             self.0.remove(name);
         }
     }
@@ -155,19 +174,21 @@ impl Documents {
         Self { file: dir.join(FILE) }
     }
 
-    /// All documents and deletions, for [`Self::merge`] on another recorder. Equal contents give equal bytes.
-    pub fn export(&self) -> Result<Vec<u8>, String> {
+    /// All documents and deletions, for [`Self::merge`] on another recorder. Equal contents give
+    /// equal bytes.
+    pub fn export(&self) -> Result<Vec<u8>, DocumentsError> {
         match std::fs::read(&self.file) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 Ok(json::encode(&FileContent::default()))
             }
-            read => read.map_err(|error| format!("cannot read {}: {error}", self.file.display())),
+            read => read.map_err(|source| DocumentsError::Read { file: self.file.clone(), source }),
         }
     }
 
     /// Adds the changes of another recorder. They also replace a damaged file.
-    pub fn merge(&self, export: &[u8]) -> Result<(), String> {
-        let other: FileContent = json::decode(export)?;
+    pub fn merge(&self, export: &[u8]) -> Result<(), DocumentsError> {
+        let other: FileContent = json::decode(export).map_err(DocumentsError::InvalidExport)?;
+
         let _changing = CHANGING.lock();
         let before = json::decode::<FileContent>(&self.export()?).ok();
         let mut merged = before.clone().unwrap_or_default();
@@ -186,55 +207,56 @@ impl Documents {
 
     /// The texts of a collection by name.
     pub fn all(&self, collection: Collection) -> Result<BTreeMap<String, String>, ApiError> {
-        Ok(self
-            .read()?
-            .of(collection)
-            .texts()
-            .map(|(name, text)| (name.clone(), text.clone()))
-            .collect())
+        let mut content = self.read()?;
+        let texts = content.versions(collection).texts();
+        Ok(texts.map(|(name, text)| (name.clone(), text.clone())).collect())
     }
 
     pub fn get(&self, collection: Collection, name: &str) -> Result<Option<String>, ApiError> {
-        Ok(self.read()?.of(collection).get(name).cloned())
+        Ok(self.read()?.versions(collection).get(name).cloned())
     }
 
     /// Adds or replaces a document. A full collection gives status 409.
     pub fn save(&self, collection: Collection, name: &str, text: &str) -> Result<(), ApiError> {
         let _changing = CHANGING.lock();
         let mut content = self.read()?;
-        let versions = content.of(collection);
+        let versions = content.versions(collection);
         if versions.get(name).is_none() && versions.texts().count() >= collection.max_count() {
             return Err(collection.too_many());
         }
+
         versions.set(name, Some(text.to_owned()));
         let bytes: usize = versions.texts().map(|(_, text)| text.len()).sum();
         if bytes > collection.max_mebibytes() << 20 {
             return Err(collection.too_large());
         }
-        self.write(&content).map_err(|text| ApiError::new(500, text))
+        self.write(&content).map_err(ApiError::internal)
     }
 
     /// Returns whether the document existed.
     pub fn delete(&self, collection: Collection, name: &str) -> Result<bool, ApiError> {
         let _changing = CHANGING.lock();
         let mut content = self.read()?;
-        if content.of(collection).get(name).is_none() {
+        let versions = content.versions(collection);
+        if versions.get(name).is_none() {
             return Ok(false);
         }
-        content.of(collection).set(name, None);
-        self.write(&content).map(|()| true).map_err(|text| ApiError::new(500, text))
+
+        versions.set(name, None);
+        self.write(&content).map_err(ApiError::internal)?;
+        Ok(true)
     }
 
     fn read(&self) -> Result<FileContent, ApiError> {
-        let bytes = self.export().map_err(|text| ApiError::new(500, text))?;
+        let bytes = self.export().map_err(ApiError::internal)?;
         json::decode(&bytes).map_err(|what| {
             ApiError::new(500, format!("{}: {what}", self.file.display()))
                 .hint("restore it from a backup, or remove it and save the boards again")
         })
     }
 
-    fn write(&self, content: &FileContent) -> Result<(), String> {
-        let written = replace(&OsFiles, &self.file, &json::encode(content));
-        written.map_err(|error| format!("cannot write {}: {error}", self.file.display()))
+    fn write(&self, content: &FileContent) -> Result<(), DocumentsError> {
+        replace(&OsFiles, &self.file, &json::encode(content))
+            .map_err(|source| DocumentsError::Write { file: self.file.clone(), source })
     }
 }

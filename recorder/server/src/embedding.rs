@@ -1,4 +1,6 @@
-//! What the program that runs a server tells it, beyond its options.
+//! The hooks through which the program that embeds the server, such as `tidewire serve`, supplies
+//! what this crate does not know. They are set on the [`Listener`](crate::Listener), and all are
+//! optional.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -14,16 +16,21 @@ use crate::groups::GroupName;
 /// Returns the unit of a row table's field.
 pub type Units = Box<dyn Fn(&TableName, &str) -> Option<String> + Send + Sync>;
 
-/// Returns the snapshots of a collection point's site that overlap some times, in ns. Each object has `topics`, each with its
-/// `topic`. It blocks.
+/// Takes a collection point (a machine, robot or gateway) and a time range in ns, and returns the
+/// snapshots of that point's site that overlap the range. Each is a JSON object with an array
+/// `topics`, whose items have their name in `topic`. The function blocks.
 pub type FindSnapshots =
     Box<dyn Fn(&str, RangeInclusive<i64>) -> Result<Vec<Value>, StoreError> + Send + Sync>;
 
 #[derive(Default)]
 pub struct Embedding {
+    /// The commit that the program was built from, which `/health` reports.
     pub commit: Option<&'static str>,
+    /// Names this recorder's replica group until its cluster has a shard map.
     pub group: Option<GroupName>,
+    /// Supplies the graph of nodes, and delivers the reviews of incidents.
     pub bus: Option<Arc<dyn Bus>>,
+    /// Evaluates alert rules.
     pub alerting: Option<Arc<dyn Alerting>>,
     pub units: Option<Units>,
     pub snapshots: Option<FindSnapshots>,

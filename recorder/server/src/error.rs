@@ -1,4 +1,4 @@
-//! Errors on start-up.
+//! The errors that keep a server from starting. Those of single requests are in `api_error`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,8 +13,8 @@ use crate::TlsError;
 pub enum ServerError {
     /// The address is in use.
     #[error(
-        "cannot listen on {0}: the address is in use by another program; stop it (`ss -ltnp` lists listeners) or \
-         choose another port, such as {ip}:{other}", ip = .0.ip(), other = other(.0)
+        "cannot listen on {0}: the address is in use by another program; stop it (`ss -ltnp` \
+         lists listeners) or choose another port, such as {ip}:{other}", ip = .0.ip(), other = suggested_port(.0)
     )]
     InUse(SocketAddr),
     /// The user may not bind this port.
@@ -41,12 +41,13 @@ pub enum ServerError {
     Io { address: SocketAddr, source: io::Error },
 }
 
-fn other(address: &SocketAddr) -> u16 {
+fn suggested_port(address: &SocketAddr) -> u16 {
     if address.port() == u16::MAX { 8080 } else { address.port() + 1 }
 }
 
 impl ServerError {
-    pub(crate) fn new(address: SocketAddr) -> impl Fn(io::Error) -> Self {
+    /// Returns a function for `map_err` that recognises the usual reasons why binding fails.
+    pub(crate) fn from_io(address: SocketAddr) -> impl Fn(io::Error) -> Self {
         move |source| match source.kind() {
             io::ErrorKind::AddrInUse => Self::InUse(address),
             io::ErrorKind::PermissionDenied if address.port() < 1024 => Self::Denied(address),

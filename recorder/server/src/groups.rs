@@ -1,4 +1,9 @@
 //! The state of a sharded cluster, as `/api/v1/cluster` reports it.
+//!
+//! The cluster consists of *replica groups*, whose recorders hold the same data. Rows are hashed to
+//! *slots*, and the shard map says which group owns each slot. That can differ by the rows' time:
+//! an *epoch* is a time range with one assignment. The command line reads these types back from
+//! JSON.
 
 use std::fmt;
 
@@ -26,6 +31,7 @@ pub struct Recorder {
     pub damaged_files: u64,
 }
 
+/// The report on all groups.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Groups {
     pub groups: Vec<GroupReport>,
@@ -39,10 +45,10 @@ pub struct Groups {
 pub struct GroupReport {
     pub name: String,
     pub state: GroupState,
-    /// Its fraction of the slots in the last epoch.
+    /// The fraction of the slots that the group owns in the last epoch.
     pub share: f64,
     pub rows: u64,
-    /// The size of its largest replica.
+    /// The size of the group's largest replica.
     pub bytes_on_disk: u64,
     pub writes_per_s: f64,
     pub nodes: Vec<Recorder>,
@@ -52,10 +58,11 @@ pub struct GroupReport {
 #[serde(rename_all = "lowercase")]
 pub enum GroupState {
     Active,
+    /// The group is handing its data to the others.
     Draining,
-    /// It owns nothing, and can be removed.
+    /// The group owns nothing, and can be removed.
     Drained,
-    /// It has no quorum.
+    /// The group has no quorum.
     Unavailable,
 }
 
@@ -67,7 +74,7 @@ pub struct MapReport {
     /// The start of the last epoch in ns since the Unix epoch, unless it is the only one.
     pub since: Option<i64>,
     pub hash: HashFunction,
-    /// In ns.
+    /// Owners change only at multiples of this time, in ns.
     pub period: i64,
     pub keys: Vec<KeyRule>,
 }
@@ -87,60 +94,77 @@ impl From<(Member, u64)> for Recorder {
 
 /// How many voters respond, and how many there are.
 pub fn voters(recorders: &[Recorder]) -> (usize, usize) {
-    let voters = || recorders.iter().filter(|it| it.member.votes);
-    (voters().filter(|it| it.member.answers).count(), voters().count())
+    let voters = || recorders.iter().filter(|recorder| recorder.member.votes);
+    (voters().filter(|recorder| recorder.member.answers).count(), voters().count())
 }
 
 impl Groups {
+    /// Combines the shard map with what the groups have reported. A group may be missing in
+    /// `polled`.
     pub fn new(map: &ShardMap, polled: &[GroupStatus]) -> Self {
-        let last = map.owners.at(i64::MAX);
-        let slots = last.owners.counts();
-        let report = |group: &Group| {
-            let status = polled.iter().find(|it| it.id == group.id).cloned().unwrap_or_default();
-            let mut nodes: Vec<Recorder> = status.members.into_iter().map(Into::into).collect();
-            if nodes.is_empty() {
-                let silent = |address: &String| {
-                    (Member { address: address.clone(), votes: true, ..Member::default() }, 0)
-                        .into()
-                };
-                nodes = group.nodes.iter().map(silent).collect();
-            }
-            let (responding, all) = voters(&nodes);
-            let state = match group.draining {
-                true if !map.owns_anything(group.id) => GroupState::Drained,
-                _ if 2 * responding <= all => GroupState::Unavailable,
-                true => GroupState::Draining,
-                false => GroupState::Active,
-            };
-            GroupReport {
-                name: group.name.clone(),
-                state,
-                share: slots.get(&group.id).map_or(0.0, |own| *own as f64 / SLOTS as f64),
-                rows: status.rows,
-                bytes_on_disk: nodes.iter().map(|it| it.member.bytes_on_disk).max().unwrap_or(0),
-                writes_per_s: status.writes_per_s,
-                nodes,
-            }
-        };
-        let groups: Vec<GroupReport> = map.groups.iter().map(report).collect();
-        let since = map.owners.all().next_back().map(|(times, _)| *times.start());
+        let last_epoch = map.owners.at(i64::MAX);
+        let slot_counts = last_epoch.owners.counts();
+        let mut groups = Vec::new();
+        for group in &map.groups {
+            let status = polled.iter().find(|status| status.id == group.id).cloned();
+            let share =
+                slot_counts.get(&group.id).map_or(0.0, |count| *count as f64 / SLOTS as f64);
+            groups.push(GroupReport::new(map, group, status.unwrap_or_default(), share));
+        }
+
+        let last_epoch_start = map.owners.all().next_back().map(|(times, _)| *times.start());
         Self {
             map: MapReport {
                 version: map.version,
                 moving: map.moving.is_some(),
-                since: since.filter(|since| *since != i64::MIN),
-                hash: last.sharding.hash,
-                period: last.sharding.period,
-                keys: last.sharding.keys.clone(),
+                since: last_epoch_start.filter(|start| *start != i64::MIN),
+                hash: last_epoch.sharding.hash,
+                period: last_epoch.sharding.period,
+                keys: last_epoch.sharding.keys.clone(),
             },
             skew: Skew {
-                rows: skew(&groups, |it| it.rows as f64),
-                writes: skew(&groups, |it| it.writes_per_s),
+                rows: skew(&groups, |group| group.rows as f64),
+                writes: skew(&groups, |group| group.writes_per_s),
             },
-            problem: polled.iter().find_map(|it| it.problem.clone()),
+            problem: polled.iter().find_map(|status| status.problem.clone()),
             groups,
         }
     }
+}
+
+impl GroupReport {
+    fn new(map: &ShardMap, group: &Group, status: GroupStatus, share: f64) -> Self {
+        let mut nodes: Vec<Recorder> = status.members.into_iter().map(Into::into).collect();
+        if nodes.is_empty() {
+            // The group has not reported, so only the addresses in the map are known.
+            nodes = group.nodes.iter().cloned().map(silent_voter).collect();
+        }
+
+        let (responding, voter_count) = voters(&nodes);
+        let has_quorum = 2 * responding > voter_count;
+        let state = if group.draining && !map.owns_anything(group.id) {
+            GroupState::Drained
+        } else if !has_quorum {
+            GroupState::Unavailable
+        } else if group.draining {
+            GroupState::Draining
+        } else {
+            GroupState::Active
+        };
+        Self {
+            name: group.name.clone(),
+            state,
+            share,
+            rows: status.rows,
+            bytes_on_disk: nodes.iter().map(|node| node.member.bytes_on_disk).max().unwrap_or(0),
+            writes_per_s: status.writes_per_s,
+            nodes,
+        }
+    }
+}
+
+fn silent_voter(address: String) -> Recorder {
+    Recorder { member: Member { address, votes: true, ..Member::default() }, damaged_files: 0 }
 }
 
 impl GroupState {
@@ -155,9 +179,11 @@ impl GroupState {
 }
 
 fn skew(groups: &[GroupReport], value: fn(&GroupReport) -> f64) -> f64 {
-    let values = || groups.iter().filter(|it| it.state == GroupState::Active).map(value);
-    let sum: f64 = values().sum();
-    if sum > 0.0 { values().fold(0.0, f64::max) * values().count() as f64 / sum } else { 1.0 }
+    let active = groups.iter().filter(|group| group.state == GroupState::Active);
+    let values: Vec<f64> = active.map(value).collect();
+    let sum: f64 = values.iter().sum();
+    let largest = values.iter().copied().fold(0.0, f64::max);
+    if sum > 0.0 { largest * values.len() as f64 / sum } else { 1.0 }
 }
 
 #[cfg(test)]

@@ -1,6 +1,11 @@
 //! Idempotency keys: a retried write request is stored only once.
 //!
-//! A key is a row of an internal table, in the same batch as the request's rows: a crash keeps both or neither.
+//! A key is a row of an internal table, in the same batch as the request's rows: a crash keeps both
+//! or neither.
+//!
+//! A request claims its key with [`IdempotencyKeys::begin`], and writes its rows through the
+//! [`KeyGuard`]. Meanwhile, other requests with that key wait. In a cluster the replicated log
+//! checks the keys, and the table is not used.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -13,7 +18,7 @@ use tidewire_store::replication::{IdempotencyKey, WriteOutcome};
 use tidewire_store::tables::Policy;
 use tidewire_store::{Batch, DATABASE, Kind, POLICY, Store, TableName, Value};
 
-use crate::response::ApiError;
+use crate::api_error::ApiError;
 
 /// The database that holds the server's own state.
 pub const INTERNAL_DATABASE: &str = "_internal";
@@ -33,23 +38,28 @@ const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct IdempotencyKeys {
     store: Arc<Store>,
-    keys: Mutex<Option<Keys>>,
-    ended: Condvar,
+    /// This is `None` until the first request with a key.
+    keys: Mutex<Option<KeyIndex>>,
+    request_ended: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct Keys {
-    /// `None` while the request is in flight.
-    known: HashMap<Arc<str>, Option<Written>>,
+struct KeyIndex {
+    known: HashMap<Arc<str>, KeyUse>,
     /// Keys of written requests, oldest first.
     order: VecDeque<Arc<str>>,
-    /// The timestamp of the last key row. Each row needs its own.
-    last: i64,
+    last_row_time: i64,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Written {
-    /// Journal sequence number.
+enum KeyUse {
+    InFlight,
+    Stored(StoredRequest),
+}
+
+#[derive(Clone, Copy, Debug)]
+struct StoredRequest {
+    /// The journal sequence number to wait for. It is 0 if the rows are known to be durable.
     seq: u64,
     checksum: Option<i64>,
 }
@@ -64,12 +74,14 @@ pub struct BodyChecksum {
 }
 
 impl BodyChecksum {
-    /// Distinguishes equal bodies sent to different databases.
+    /// The value to combine with a checksum by XOR, so that equal bodies for different databases
+    /// differ.
     pub fn salt(database: &str) -> i64 {
         if database == DATABASE { 0 } else { crc32fast::hash(database.as_bytes()).into() }
     }
 
-    /// Hashes the new bytes, so that chunk boundaries do not matter. All after the first `used` bytes come again.
+    /// Hashes the next chunk. The parser has consumed its first `used` bytes. The others come again
+    /// at the start of the following chunk, and are not hashed twice.
     pub fn add(&mut self, bytes: &[u8], used: usize) {
         let new = bytes.get(self.repeated..).unwrap_or_default();
         self.crc.update(new);
@@ -90,17 +102,17 @@ pub enum KeyState<'a> {
     Written(Option<i64>),
 }
 
-/// Marks a key as in flight until it is dropped.
+/// Marks a key as in flight. If it is dropped without a write, the key is free again.
 #[derive(Debug)]
 pub struct KeyGuard<'a> {
-    of: &'a IdempotencyKeys,
+    owner: &'a IdempotencyKeys,
     key: Arc<str>,
-    written: Option<Written>,
+    written: Option<StoredRequest>,
 }
 
 impl IdempotencyKeys {
     pub fn new(store: Arc<Store>) -> Self {
-        Self { store, keys: Mutex::new(None), ended: Condvar::new() }
+        Self { store, keys: Mutex::new(None), request_ended: Condvar::new() }
     }
 
     /// Claims a key, or reports that its request is already stored.
@@ -109,66 +121,78 @@ impl IdempotencyKeys {
             let text = format!("an Idempotency-Key may have at most {MAX_KEY_BYTES} bytes");
             return Err(ApiError::new(400, text));
         }
-        let until = Instant::now() + IN_FLIGHT_TIMEOUT;
-        let busy = || ApiError::busy("requests with keys wait for the disk");
-        let mut keys = self.keys.try_lock_until(until).ok_or_else(busy)?;
-        loop {
-            if keys.is_none() {
-                *keys = Some(self.read()?);
-            }
-            match keys.as_ref().and_then(|keys| keys.known.get(key).copied()) {
-                Some(Some(written)) => {
+
+        let deadline = Instant::now() + IN_FLIGHT_TIMEOUT;
+        let Some(mut keys) = self.keys.try_lock_until(deadline) else {
+            return Err(ApiError::busy("requests with keys wait for the disk"));
+        };
+        if keys.is_none() {
+            *keys = Some(self.load()?);
+        }
+
+        while let Some(key_use) = keys.as_ref().and_then(|keys| keys.known.get(key).copied()) {
+            match key_use {
+                KeyUse::Stored(written) => {
                     drop(keys);
                     // The sync that the first request waited for may have failed.
                     self.store.wait(written.seq)?;
                     return Ok(KeyState::Written(written.checksum));
                 }
-                None => break,
-                Some(None) => {
-                    if self.ended.wait_until(&mut keys, until).timed_out() {
+                KeyUse::InFlight => {
+                    if self.request_ended.wait_until(&mut keys, deadline).timed_out() {
                         return Err(ApiError::busy("a request with the same key is in progress"));
                     }
                 }
             }
         }
+
         let key = Arc::<str>::from(key);
-        keys.get_or_insert_default().known.insert(key.clone(), None);
-        Ok(KeyState::New(KeyGuard { of: self, key, written: None }))
+        keys.get_or_insert_default().known.insert(key.clone(), KeyUse::InFlight);
+        Ok(KeyState::New(KeyGuard { owner: self, key, written: None }))
     }
 
     /// Loads the newest keys from the recording.
-    fn read(&self) -> Result<Keys, ApiError> {
+    fn load(&self) -> Result<KeyIndex, ApiError> {
         // In a cluster, each group's log checks the key of its own part of a request.
         if self.store.is_replicated()
             || !self.store.catalog().databases.contains_key(INTERNAL_DATABASE)
         {
-            return Ok(Keys::default());
+            return Ok(KeyIndex::default());
         }
         let text = format!(
-            "SELECT \"key\", body FROM {TABLE} WHERE time > now() - {}s ORDER BY time DESC LIMIT {MAX_KEYS}",
+            "SELECT \"key\", body FROM {TABLE} WHERE time > now() - {}s ORDER BY time DESC LIMIT \
+             {MAX_KEYS}",
             KEY_RETENTION.as_secs()
         );
-        let failed = |error: &dyn std::fmt::Display| ApiError::new(500, error.to_string());
-        let statement = parse(&text).map_err(|error| failed(&error))?.remove(0);
+        let statement = parse(&text).map_err(ApiError::internal)?.remove(0);
         let result = Influx::new(self.store.clone())
             .run(&statement, Some(INTERNAL_DATABASE), &Options::default())
-            .map_err(|error| failed(&error))?;
-        let mut keys = Keys::default();
+            .map_err(ApiError::internal)?;
+
+        let mut keys = KeyIndex::default();
         let rows: Vec<_> = result.series.iter().flat_map(|series| series.rows()).collect();
         for row in rows.into_iter().rev() {
             if let [_, Cell::Text(key), body] = row {
                 let checksum =
                     if let Cell::Integer(checksum) = body { Some(*checksum) } else { None };
-                keys.add(key.clone(), Written { seq: 0, checksum });
+                keys.add(key.clone(), StoredRequest { seq: 0, checksum });
             }
         }
         Ok(keys)
     }
+
+    /// Each key row needs a timestamp of its own, or it would overwrite another.
+    fn next_row_time(&self) -> i64 {
+        let mut keys = self.keys.lock();
+        let keys = keys.get_or_insert_default();
+        keys.last_row_time = tidewire_store::store::now_ns().max(keys.last_row_time + 1);
+        keys.last_row_time
+    }
 }
 
-impl Keys {
-    fn add(&mut self, key: Arc<str>, written: Written) {
-        self.known.insert(key.clone(), Some(written));
+impl KeyIndex {
+    fn add(&mut self, key: Arc<str>, written: StoredRequest) {
+        self.known.insert(key.clone(), KeyUse::Stored(written));
         self.order.push_back(key);
         if self.order.len() > MAX_KEYS
             && let Some(oldest) = self.order.pop_front()
@@ -186,59 +210,73 @@ impl KeyGuard<'_> {
         mut batch: Batch,
         checksum: Option<i64>,
     ) -> Result<(), ApiError> {
-        if !store.catalog().databases.contains_key(INTERNAL_DATABASE) {
-            store.set_policy(
-                INTERNAL_DATABASE,
-                POLICY,
-                Policy { duration: KEY_RETENTION.as_nanos() as i64 },
-                true,
-            )?;
-        }
-        // In a cluster, the replicator tracks the keys.
+        create_internal_database(store)?;
+
+        // Only a replicated store writes here. Its log tracks the keys.
         let key = IdempotencyKey { text: self.key.to_string(), body: checksum };
         if let Some(outcome) = store.write_once(&mut batch, key)? {
-            let before = if let WriteOutcome::Before(before) = outcome { before } else { checksum };
-            self.written = Some(Written { seq: 0, checksum: before });
-            let same = checksum.zip(before).is_none_or(|(checksum, before)| checksum == before);
-            return if same { Ok(()) } else { Err(key_conflict()) };
+            let stored_checksum = match outcome {
+                WriteOutcome::Before(earlier) => earlier,
+                WriteOutcome::Written => checksum,
+            };
+            self.written = Some(StoredRequest { seq: 0, checksum: stored_checksum });
+            return match (checksum, stored_checksum) {
+                (Some(sent), Some(stored)) if sent != stored => Err(key_conflict()),
+                _ => Ok(()),
+            };
         }
-        let time = {
-            let mut keys = self.of.keys.lock();
-            let keys = keys.get_or_insert_default();
-            keys.last = tidewire_store::store::now_ns().max(keys.last + 1);
-            keys.last
-        };
+
+        self.add_key_row(&mut batch, checksum);
+        let seq = store.write(batch)?;
+        // From here on the key is used, even if the sync fails: a retry must not add the rows
+        // again.
+        self.written = Some(StoredRequest { seq, checksum });
+        Ok(store.wait(seq)?)
+    }
+
+    fn add_key_row(&self, batch: &mut Batch, checksum: Option<i64>) {
+        let time = self.owner.next_row_time();
         let rows = batch.rows(&TableName::of(INTERNAL_DATABASE, POLICY, TABLE));
-        let (series, column) = (rows.series([]), rows.column("key", Kind::Text));
-        rows.set(column, Value::Text(&self.key));
+        let series = rows.series([]);
+        let key_column = rows.column("key", Kind::Text);
+        rows.set(key_column, Value::Text(&self.key));
         if let Some(checksum) = checksum {
-            let column = rows.column("body", Kind::Integer);
-            rows.set(column, Value::Integer(checksum));
+            let checksum_column = rows.column("body", Kind::Integer);
+            rows.set(checksum_column, Value::Integer(checksum));
         }
         rows.end(series, time);
-        let seq = store.write(batch)?;
-        self.written = Some(Written { seq, checksum });
-        Ok(store.wait(seq)?)
     }
 }
 
 /// The error for a key that was used before with a different body.
 pub fn key_conflict() -> ApiError {
-    let text = "another request had this Idempotency-Key, and is stored: give each request a key of its own";
+    let text = "another request had this Idempotency-Key, and is stored: give each request a key \
+                of its own";
     ApiError::new(422, text).with("stored", 0)
 }
 
 impl Drop for KeyGuard<'_> {
     fn drop(&mut self) {
-        let mut keys = self.of.keys.lock();
+        let mut keys = self.owner.keys.lock();
         if let Some(keys) = keys.as_mut() {
             match self.written {
                 Some(written) => keys.add(self.key.clone(), written),
-                None => drop(keys.known.remove(&self.key)),
+                None => {
+                    keys.known.remove(&self.key);
+                }
             }
         }
-        self.of.ended.notify_all();
+        self.owner.request_ended.notify_all();
     }
+}
+
+/// Creates the database unless it exists. Its retention policy makes old keys expire.
+fn create_internal_database(store: &Store) -> Result<(), ApiError> {
+    if !store.catalog().databases.contains_key(INTERNAL_DATABASE) {
+        let policy = Policy { duration: KEY_RETENTION.as_nanos() as i64 };
+        store.set_policy(INTERNAL_DATABASE, POLICY, policy, true)?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

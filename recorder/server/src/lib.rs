@@ -1,10 +1,15 @@
-//! The server: writes and queries over HTTP, gRPC and Arrow Flight SQL, with the InfluxDB and Prometheus APIs.
+//! The server: writes and queries over HTTP, gRPC and Arrow Flight SQL, with the InfluxDB and
+//! Prometheus APIs.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! [`Server`] serves an open [`Store`](tidewire_store::Store) until it is stopped. A request passes `auth`
-//! (authentication and authorization) and `admission` (concurrency and memory limits) on its way to a handler in
-//! `routes`, which has a file for each URL path. The user manual is `docs/reference/http.md`.
+//! [`Server`] serves an open [`Store`](tidewire_store::Store) until it is stopped. The user manual
+//! is `docs/reference/http.md`.
+//!
+//! A request goes from its `connection` to the `app`, which authenticates it (`auth`), and on to a
+//! handler in `grpc` or in `routes`, which has a file for each URL path. Handlers share the
+//! `context`. They pass `admission` (concurrency and memory limits), and leave the work to
+//! `write_path`, `query_execution` or `live`.
 //!
 //! ```
 //! use std::io::{Read, Write};
@@ -31,12 +36,15 @@
 mod admission;
 #[doc(hidden)]
 pub mod alerting;
+mod api_error;
+mod app;
 mod auth;
 mod boards;
 #[doc(hidden)]
 pub mod bus;
 mod connection;
 mod connection_limit;
+mod context;
 mod deprecated;
 mod documents;
 mod embedding;
@@ -52,16 +60,17 @@ mod live;
 mod metrics;
 mod options;
 mod peers;
+mod query_execution;
 mod query_registry;
 mod request;
 mod response;
 mod routes;
-mod running_queries;
 mod server;
 mod shutdown;
 mod streaming;
 mod tls;
 mod viewer;
+mod write_path;
 
 pub use auth::tokens;
 #[doc(hidden)]

@@ -1,4 +1,6 @@
 //! Metrics for `/metrics`: the server's own, and those of the program that embeds it.
+//!
+//! This file collects them, and `routes::metrics` renders them for Prometheus.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use prometheus_client::metrics::histogram::Histogram;
 /// Its name is the Prometheus name without the prefix `tidewire_`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Metric {
-    /// Such as `topic_lost_total`. Names that end in `_total` are counters.
+    /// The name, such as `topic_lost_total`. Names that end in `_total` are counters.
     pub name: &'static str,
     pub help: &'static str,
     /// Labels, such as the topic.
@@ -66,26 +68,28 @@ pub struct RequestLabels {
 /// Request and point counters since the server started.
 #[derive(Clone, Debug)]
 pub struct HttpMetrics {
-    pub since: Instant,
+    pub started: Instant,
     pub requests: Family<RequestLabels, Counter>,
-    pub seconds: Histogram,
-    pub stored: Counter,
-    pub refused: Counter,
-    pub overwriting: Counter,
-    pub suspect_precision: Counter,
+    pub request_seconds: Histogram,
+    pub points_stored: Counter,
+    pub points_refused: Counter,
+    /// Counts the points that overwrote a value of their own request.
+    pub points_overwritten: Counter,
+    /// Counts the requests whose timestamps look like another unit than the one they were read in.
+    pub writes_suspect_precision: Counter,
 }
 
 impl Default for HttpMetrics {
     fn default() -> Self {
-        let bounds = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0];
+        let bucket_seconds = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0];
         Self {
-            since: Instant::now(),
+            started: Instant::now(),
             requests: Family::default(),
-            seconds: Histogram::new(bounds),
-            stored: Counter::default(),
-            refused: Counter::default(),
-            overwriting: Counter::default(),
-            suspect_precision: Counter::default(),
+            request_seconds: Histogram::new(bucket_seconds),
+            points_stored: Counter::default(),
+            points_refused: Counter::default(),
+            points_overwritten: Counter::default(),
+            writes_suspect_precision: Counter::default(),
         }
     }
 }
@@ -134,8 +138,8 @@ pub fn route_label(requested: &str) -> &'static str {
 }
 
 impl HttpMetrics {
-    pub fn request(&self, path: &'static str, status: StatusCode, took: Duration) {
+    pub fn record_request(&self, path: &'static str, status: StatusCode, took: Duration) {
         self.requests.get_or_create(&RequestLabels { path, status: status.as_u16() }).inc();
-        self.seconds.observe(took.as_secs_f64());
+        self.request_seconds.observe(took.as_secs_f64());
     }
 }

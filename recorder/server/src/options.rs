@@ -17,7 +17,8 @@ use crate::{MetricSource, TlsFiles, WebViewer};
 pub struct ServerOptions {
     /// The listen address. Other hosts cannot reach a loopback address. Port 0 picks a free port.
     pub http: SocketAddr,
-    /// Maximum size of a request body, both compressed and decompressed. Larger ones get status 413.
+    /// Maximum size of a request body, both compressed and decompressed. Larger ones get status
+    /// 413.
     pub max_request_bytes: usize,
     /// Maximum total size of request bodies in memory. Further requests get status 503.
     pub max_waiting_bytes: usize,
@@ -33,10 +34,13 @@ pub struct ServerOptions {
     pub max_answer_bytes: usize,
     /// Maximum concurrent streaming writes and subscriptions.
     pub max_streams: usize,
-    /// Maximum rows per second and table sent to subscribers. Beyond it, the oldest are dropped and counted.
+    /// Maximum rows per second and table sent to subscribers. Beyond it, the oldest are dropped and
+    /// counted.
     pub max_live_rows: usize,
+    /// A query that runs longer is stopped.
     pub max_query_time: Duration,
-    /// Maximum requests per second for each token or host; 0 is unlimited. Further ones get status 429 or 503.
+    /// Maximum requests per second for each token or host; 0 is unlimited. Further ones get status
+    /// 429 or 503.
     pub max_rate: u32,
     /// Whether clients on other hosts are admitted without a token.
     pub open: bool,

@@ -1,4 +1,7 @@
 //! Connects the query engine to the other recorders of the cluster, for distributed queries.
+//!
+//! The engine asks through its trait [`Peers`]. This file answers from the store's [`Replicator`],
+//! which runs Raft.
 
 use std::io;
 use std::net::TcpStream;
@@ -20,60 +23,81 @@ const MAX_LOG_LAG: u64 = 1000;
 struct ClusterPeers {
     /// IMPORTANT: running queries must not keep the store open.
     store: Weak<Store>,
-    peers: Arc<dyn Replicator>,
-    places: Mutex<Option<(Instant, Vec<String>)>>,
+    replicator: Arc<dyn Replicator>,
+    cache: Mutex<Option<CachedAddresses>>,
+}
+
+#[derive(Debug)]
+struct CachedAddresses {
+    fetched: Instant,
+    addresses: Vec<String>,
 }
 
 /// Enables distributed queries if the store is replicated.
 pub fn with_peers(engine: Engine, store: &Arc<Store>) -> Result<Engine, QueryError> {
-    let Some(peers) = store.replicator() else { return Ok(engine) };
-    let places = Mutex::default();
-    let neighbours = ClusterPeers { store: Arc::downgrade(store), peers: peers.clone(), places };
-    let (engine, guests) =
-        engine.with_replicator(peers.clone()).with_peers(Arc::new(neighbours))?;
-    peers.welcome(Box::new(move |visit| guests.receive(visit)));
+    let Some(replicator) = store.replicator() else { return Ok(engine) };
+    let peers = ClusterPeers {
+        store: Arc::downgrade(store),
+        replicator: replicator.clone(),
+        cache: Mutex::default(),
+    };
+    let (engine, listener) =
+        engine.with_replicator(replicator.clone()).with_peers(Arc::new(peers))?;
+    // The connections that other recorders open for their queries arrive at the replicator.
+    replicator.welcome(Box::new(move |connection| listener.receive(connection)));
     Ok(engine)
 }
 
 impl Peers for ClusterPeers {
+    /// The addresses of the recorders that can take part in a query now.
     fn places(&self) -> Vec<String> {
-        let known = self.places.lock().clone();
-        if let Some((_, known)) = known.filter(|(since, _)| since.elapsed() < PEER_CACHE_TTL) {
-            return known;
+        if let Some(cached) = &*self.cache.lock()
+            && cached.fetched.elapsed() < PEER_CACHE_TTL
+        {
+            return cached.addresses.clone();
         }
-        // A recorder without an HTTP server has no query engine.
-        let is_eligible =
-            |it: &Member| it.answers && it.behind < MAX_LOG_LAG && !it.http.is_empty();
-        let members = self.peers.members().into_iter().filter(is_eligible);
-        let known: Vec<String> = members.map(|member| member.address).collect();
-        *self.places.lock() = Some((Instant::now(), known.clone()));
-        known
+
+        let members = self.replicator.members().into_iter().filter(can_run_queries);
+        let addresses: Vec<String> = members.map(|member| member.address).collect();
+        *self.cache.lock() =
+            Some(CachedAddresses { fetched: Instant::now(), addresses: addresses.clone() });
+        addresses
     }
 
+    /// Connects to a peer.
     fn visit(&self, address: &str) -> io::Result<TcpStream> {
-        self.peers.visit(address)
+        self.replicator.visit(address)
     }
 
+    /// The time ranges (volumes) that only some recorders store, with the addresses of those.
     fn homes(&self) -> Vec<DataLocation> {
-        let volumes = self.peers.shares().volumes.into_iter();
-        let full = volumes.filter(|volume| volume.bytes > 0);
-        full.map(|volume| DataLocation { last: volume.last, places: volume.keepers }).collect()
+        let volumes = self.replicator.shares().volumes.into_iter();
+        let with_data = volumes.filter(|volume| volume.bytes > 0);
+        with_data.map(|volume| DataLocation { last: volume.last, places: volume.keepers }).collect()
     }
 
+    /// The index up to which this recorder has applied the Raft log.
     fn reached(&self) -> u64 {
-        self.peers.reached()
+        self.replicator.reached()
     }
 
-    fn show(&self, reached: u64) -> bool {
+    /// Makes the log up to an index visible in this recorder's files. Returns whether that worked.
+    fn show(&self, log_index: u64) -> bool {
         let Some(store) = self.store.upgrade() else { return false };
-        self.peers.wait_for(reached) && store.sync_for_readers().is_ok()
+        self.replicator.wait_for(log_index) && store.sync_for_readers().is_ok()
     }
 
     fn catch_up(&self) {
-        self.peers.catch_up();
+        self.replicator.catch_up();
     }
 
+    /// A peer has failed, so the cached addresses are outdated.
     fn forget(&self) {
-        *self.places.lock() = None;
+        *self.cache.lock() = None;
     }
+}
+
+fn can_run_queries(member: &Member) -> bool {
+    // A recorder without an HTTP server has no query engine.
+    member.answers && member.behind < MAX_LOG_LAG && !member.http.is_empty()
 }

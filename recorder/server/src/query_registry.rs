@@ -1,4 +1,7 @@
 //! The queries that are running: their deadlines, their cancellation, and the log of slow ones.
+//!
+//! A handler holds a [`RegisteredQuery`] for as long as its client wants the result. The code that
+//! runs the query watches a [`Cancellation`], and stops by itself.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +13,7 @@ use serde::Serialize;
 use tokio::sync::Notify;
 
 /// A query that takes this long is logged.
-const SLOW: Duration = Duration::from_secs(5);
+const SLOW_QUERY_TIME: Duration = Duration::from_secs(5);
 
 /// A statement is cut to this, since it may have megabytes of values.
 const MAX_TEXT_BYTES: usize = 2_000;
@@ -19,11 +22,11 @@ const MAX_TEXT_BYTES: usize = 2_000;
 pub struct QueryRegistry {
     running: Mutex<BTreeMap<u64, Cancellation>>,
     last_id: AtomicU64,
-    slow: AtomicU64,
+    slow_count: AtomicU64,
 }
 
 #[derive(Debug)]
-struct Query {
+struct RunningQuery {
     id: u64,
     language: &'static str,
     text: String,
@@ -42,16 +45,17 @@ pub struct ListedQuery {
     seconds: f64,
 }
 
-/// Keeps a query in the registry. Dropping it, as when the client has disconnected, cancels the query.
+/// Keeps a query in the registry. Dropping it, as when the client has disconnected, cancels the
+/// query.
 #[derive(Debug)]
-pub struct CancelOnDrop {
+pub struct RegisteredQuery {
     registry: Arc<QueryRegistry>,
     cancellation: Cancellation,
 }
 
 /// Lets a running query check whether it was cancelled.
 #[derive(Clone, Debug)]
-pub struct Cancellation(Arc<Query>);
+pub struct Cancellation(Arc<RunningQuery>);
 
 impl QueryRegistry {
     pub fn add(
@@ -59,8 +63,8 @@ impl QueryRegistry {
         language: &'static str,
         text: &str,
         timeout: Duration,
-    ) -> CancelOnDrop {
-        let query = Query {
+    ) -> RegisteredQuery {
+        let query = RunningQuery {
             id: self.last_id.fetch_add(1, Ordering::Relaxed) + 1,
             language,
             text: text[..text.floor_char_boundary(MAX_TEXT_BYTES)].to_owned(),
@@ -71,10 +75,10 @@ impl QueryRegistry {
         };
         let cancellation = Cancellation(Arc::new(query));
         self.running.lock().insert(cancellation.0.id, cancellation.clone());
-        CancelOnDrop { registry: self.clone(), cancellation }
+        RegisteredQuery { registry: self.clone(), cancellation }
     }
 
-    /// The oldest comes first.
+    /// Lists the running queries, the oldest first.
     pub fn list(&self) -> Vec<ListedQuery> {
         let listed = |Cancellation(query): &Cancellation| ListedQuery {
             id: query.id,
@@ -85,9 +89,12 @@ impl QueryRegistry {
         self.running.lock().values().map(listed).collect()
     }
 
-    /// Returns whether there is such a query.
+    /// Cancels a query. Returns `false` if none with this id is running.
     pub fn cancel(&self, id: u64) -> bool {
-        self.running.lock().get(&id).map(Cancellation::cancel).is_some()
+        let running = self.running.lock();
+        let Some(query) = running.get(&id) else { return false };
+        query.cancel();
+        true
     }
 
     pub fn running_count(&self) -> usize {
@@ -96,24 +103,24 @@ impl QueryRegistry {
 
     /// How many slow queries have ended since the start.
     pub fn slow_count(&self) -> u64 {
-        self.slow.load(Ordering::Relaxed)
+        self.slow_count.load(Ordering::Relaxed)
     }
 }
 
-impl CancelOnDrop {
+impl RegisteredQuery {
     pub fn cancellation(&self) -> Cancellation {
         self.cancellation.clone()
     }
 }
 
-impl Drop for CancelOnDrop {
+impl Drop for RegisteredQuery {
     fn drop(&mut self) {
         self.cancellation.cancel();
-        let Query { id, language, text, began, .. } = &*self.cancellation.0;
+        let RunningQuery { id, language, text, began, .. } = &*self.cancellation.0;
         self.registry.running.lock().remove(id);
         let took = began.elapsed();
-        if took >= SLOW {
-            self.registry.slow.fetch_add(1, Ordering::Relaxed);
+        if took >= SLOW_QUERY_TIME {
+            self.registry.slow_count.fetch_add(1, Ordering::Relaxed);
             tracing::warn!("slow query {id} took {took:.1?}: {language} {text:?}");
         }
     }
@@ -149,7 +156,7 @@ mod tests {
     #[test]
     fn a_long_statement_is_cut_between_characters() {
         let registry = Arc::new(QueryRegistry::default());
-        let _query = registry.add("sql", &"€".repeat(MAX_TEXT_BYTES), SLOW);
+        let _query = registry.add("sql", &"€".repeat(MAX_TEXT_BYTES), SLOW_QUERY_TIME);
         assert_eq!(registry.list()[0].query, "€".repeat(MAX_TEXT_BYTES / 3));
     }
 }

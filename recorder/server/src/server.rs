@@ -1,5 +1,7 @@
-//! The listener and its accept loop.
+//! Starts and stops a server: binds its address, and accepts connections on a Tokio runtime of its
+//! own. So the program that embeds the server need not be asynchronous.
 
+use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -10,25 +12,33 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout};
 
 use crate::alerting::{self, Alerting};
+use crate::app::App;
 use crate::bus::Bus;
-use crate::connection_limit::Slots;
+use crate::connection_limit::ConnectionSlots;
+use crate::context::MAX_UPLOADS;
 use crate::embedding::{Embedding, FindSnapshots};
 use crate::gone_series::SeriesSweeper;
 use crate::groups::GroupName;
-use crate::routes::{App, MAX_UPLOADS};
-use crate::shutdown::{Shutdown, ShutdownTrigger};
-use crate::tls::Tls;
+use crate::shutdown::ShutdownTrigger;
+use crate::tls::TlsServer;
 use crate::{ServerError, ServerOptions, connection};
 
 /// Threads for network I/O. Blocking work has its own threads.
 const IO_THREADS: usize = 2;
+
+/// InfluxQL and Flux recurse over trees of limited depth, for which this stack has room.
+const THREAD_STACK_BYTES: usize = 16 << 20;
+
+/// The pause after `accept` has failed, which would otherwise fail again in a busy loop.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// How long shutdown waits for responses, and for clients that read them slowly.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A bound address for a server that has not started yet.
 ///
-/// Binding first lets a port conflict fail before a recording is created. Clients that connect meanwhile wait.
+/// Binding first lets a port conflict fail before a recording is created. Clients that connect
+/// meanwhile wait.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -55,10 +65,10 @@ impl Listener {
     /// # Errors
     /// The address cannot be bound; the error names a remedy.
     pub fn bind(http: SocketAddr) -> Result<Self, ServerError> {
-        let failed = ServerError::new(http);
-        let listener = TcpListener::bind(http).map_err(&failed)?;
-        listener.set_nonblocking(true).map_err(&failed)?;
-        let address = listener.local_addr().map_err(&failed)?;
+        let io_error = ServerError::from_io(http);
+        let listener = TcpListener::bind(http).map_err(&io_error)?;
+        listener.set_nonblocking(true).map_err(&io_error)?;
+        let address = listener.local_addr().map_err(&io_error)?;
         Ok(Self { listener, address, embedding: Embedding::default() })
     }
 
@@ -118,30 +128,23 @@ impl Listener {
     /// A thread cannot be spawned, or the certificate cannot be used.
     pub fn serve(self, store: Arc<Store>, options: ServerOptions) -> Result<Server, ServerError> {
         let Self { listener, address, embedding } = self;
-        let failed = ServerError::new(address);
-        let tls = options.tls.clone().map(Tls::new).transpose()?.map(Arc::new);
-        let threads =
-            options.max_writes + options.max_queries + options.max_streams + MAX_UPLOADS + 1;
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(IO_THREADS)
-            .max_blocking_threads(threads)
-            .thread_name("http")
-            // InfluxQL and Flux recurse over trees of limited depth.
-            .thread_stack_size(16 << 20)
-            .enable_all()
-            .build()
-            .map_err(&failed)?;
+        let io_error = ServerError::from_io(address);
+        let tls = options.tls.clone().map(TlsServer::new).transpose()?.map(Arc::new);
+        let runtime = build_runtime(&options).map_err(&io_error)?;
         let (stop, shutdown) = ShutdownTrigger::new();
-        let limit = options.max_connections;
-        let app = Arc::new(App::new(store, embedding, options, shutdown.clone())?);
-        let sweeper = SeriesSweeper::start(app.shared()).map_err(&failed)?;
-        // A runtime cannot be dropped on a thread of another runtime.
+        let max_connections = options.max_connections;
+        let app = Arc::new(App::new(store, embedding, options, shutdown)?);
+        let sweeper = SeriesSweeper::start(app.context()).map_err(&io_error)?;
+
+        // The runtime gets a thread of its own, since it cannot be dropped on a thread of another
+        // runtime.
         let run = move || {
-            serve(runtime, listener, limit, app, tls, shutdown);
+            run_until_shutdown(runtime, listener, max_connections, app, tls);
             drop(sweeper);
         };
-        let thread = std::thread::Builder::new().name("http-main".into()).spawn(run);
-        Ok(Server { address, stop, thread: Some(thread.map_err(&failed)?) })
+        let thread =
+            std::thread::Builder::new().name("http-main".into()).spawn(run).map_err(&io_error)?;
+        Ok(Server { address, stop, thread: Some(thread) })
     }
 }
 
@@ -167,8 +170,8 @@ impl Server {
         self.address
     }
 
-    /// Shuts down gracefully: finishes open requests, accepts no new ones, and then returns. Clients in the middle of a
-    /// request have two seconds to send the rest.
+    /// Shuts down gracefully: finishes open requests, accepts no new ones, and then returns.
+    /// Clients in the middle of a request have two seconds to send the rest.
     pub fn stop(self) {
         drop(self);
     }
@@ -176,55 +179,79 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.stop.now();
+        self.stop.begin();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
-fn serve(
+fn build_runtime(options: &ServerOptions) -> io::Result<Runtime> {
+    // Each admitted request may occupy a blocking thread.
+    let max_admitted = options.max_writes + options.max_queries + options.max_streams + MAX_UPLOADS;
+    Builder::new_multi_thread()
+        .worker_threads(IO_THREADS)
+        .max_blocking_threads(max_admitted + 1)
+        .thread_name("http")
+        .thread_stack_size(THREAD_STACK_BYTES)
+        .enable_all()
+        .build()
+}
+
+fn run_until_shutdown(
     runtime: Runtime,
     listener: TcpListener,
-    limit: usize,
+    max_connections: usize,
     app: Arc<App>,
-    tls: Option<Arc<Tls>>,
-    shutdown: Shutdown,
+    tls: Option<Arc<TlsServer>>,
 ) {
-    let (slots, tokens) = (Slots::new(limit), app.clone());
-    runtime.spawn(async move { tokens.watch_tokens().await });
-    runtime.spawn(alerting::watch(app.shared()));
+    let slots = ConnectionSlots::new(max_connections);
+    runtime.spawn(app.clone().watch_tokens());
+    runtime.spawn(alerting::watch(app.context()));
+
     runtime.block_on(async {
         let listener = match tokio::net::TcpListener::from_std(listener) {
             Ok(listener) => listener,
-            Err(error) => return tracing::error!(%error, "http"),
-        };
-        loop {
-            let accepted = tokio::select! {
-                () = shutdown.begun() => break,
-                accepted = async {
-                    let (stream, peer) = listener.accept().await?;
-                    Ok::<_, std::io::Error>((stream, peer, slots.take().await))
-                } => accepted,
-            };
-            match accepted {
-                Ok((stream, peer, slot)) => {
-                    tokio::spawn(connection::serve(stream, peer, slot, app.clone(), tls.clone()));
-                }
-                Err(error) => {
-                    // Usually the limit on open files.
-                    slots.evict();
-                    tracing::warn!(%error, "a connection could not be accepted");
-                    sleep(Duration::from_millis(100)).await;
-                }
+            Err(error) => {
+                tracing::error!(%error, "http");
+                return;
             }
-        }
+        };
+        accept_connections(&listener, &slots, &app, tls.as_ref()).await;
         drop(listener);
+
         // From now on no rows arrive, which must not look like series that have stopped.
-        if let Some(alerting) = &app.shared().embedding.alerting {
+        if let Some(alerting) = &app.context().embedding.alerting {
             alerting.stop();
         }
         let _ = timeout(SHUTDOWN_TIMEOUT, slots.drained()).await;
     });
     runtime.shutdown_timeout(Duration::from_secs(1));
+}
+
+/// Serves each new connection in a task of its own. Returns when the shutdown begins.
+async fn accept_connections(
+    listener: &tokio::net::TcpListener,
+    slots: &Arc<ConnectionSlots>,
+    app: &Arc<App>,
+    tls: Option<&Arc<TlsServer>>,
+) {
+    loop {
+        let accept = async {
+            let (stream, peer) = listener.accept().await?;
+            let slot = slots.acquire().await;
+            tokio::spawn(connection::serve(stream, peer, slot, app.clone(), tls.cloned()));
+            io::Result::Ok(())
+        };
+        let accepted = tokio::select! {
+            () = app.shutdown().begun() => return,
+            accepted = accept => accepted,
+        };
+        if let Err(error) = accepted {
+            // The usual cause is the limit on open files, so closing a connection helps.
+            slots.evict_idlest();
+            tracing::warn!(%error, "a connection could not be accepted");
+            sleep(ACCEPT_RETRY_DELAY).await;
+        }
+    }
 }

@@ -12,6 +12,8 @@ use tokio::time::{Instant, sleep_until};
 /// How long the rest of a request may take once shutdown has begun.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
+/// Begins the shutdown. The channel holds `None` until then, and the end of the grace period
+/// afterwards.
 #[derive(Debug)]
 pub struct ShutdownTrigger(watch::Sender<Option<Instant>>);
 
@@ -25,7 +27,7 @@ impl ShutdownTrigger {
         (Self(stop), Shutdown(shutdown))
     }
 
-    pub fn now(&self) {
+    pub fn begin(&self) {
         self.0.send_replace(Some(Instant::now() + GRACE_PERIOD));
     }
 }
@@ -38,8 +40,8 @@ impl Shutdown {
 
     /// Returns when the grace period has ended.
     pub async fn grace_expired(&self) {
-        if let Some(until) = self.grace_deadline().await {
-            sleep_until(until).await;
+        if let Some(deadline) = self.grace_deadline().await {
+            sleep_until(deadline).await;
         }
     }
 
@@ -47,7 +49,8 @@ impl Shutdown {
     async fn grace_deadline(&self) -> Option<Instant> {
         let mut shutdown = self.0.clone();
         // An error means that the server is gone.
-        shutdown.wait_for(Option::is_some).await.ok().and_then(|until| *until)
+        let deadline = shutdown.wait_for(Option::is_some).await.ok()?;
+        *deadline
     }
 }
 
@@ -59,7 +62,7 @@ impl Timer for Shutdown {
 
     fn sleep_until(&self, deadline: std::time::Instant) -> Pin<Box<dyn Sleep>> {
         let shutdown = self.clone();
-        Box::pin(Wait(Box::pin(async move {
+        Box::pin(BoxedSleep(Box::pin(async move {
             tokio::select! {
                 () = sleep_until(deadline.into()) => {}
                 () = shutdown.grace_expired() => {}
@@ -68,11 +71,12 @@ impl Timer for Shutdown {
     }
 }
 
-struct Wait(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
+/// Gives any future the marker trait [`Sleep`] that hyper asks for.
+struct BoxedSleep(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
 
-impl Sleep for Wait {}
+impl Sleep for BoxedSleep {}
 
-impl Future for Wait {
+impl Future for BoxedSleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {

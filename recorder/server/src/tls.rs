@@ -3,7 +3,7 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -56,22 +56,42 @@ impl TlsFiles {
             .map_err(|PemError { file, what }| TlsError { file, what })
     }
 
-    /// File metadata that changes with the content.
-    fn file_stamps(&self) -> [Option<(u64, i64, i64, u64)>; 2] {
-        [&self.certificate, &self.key].map(|file| {
-            let meta = fs::metadata(file).ok()?;
-            Some((meta.ino(), meta.mtime(), meta.mtime_nsec(), meta.len()))
+    fn file_stamps(&self) -> [Option<FileStamp>; 2] {
+        [FileStamp::read(&self.certificate), FileStamp::read(&self.key)]
+    }
+}
+
+/// File metadata that changes with the content.
+#[derive(Debug, PartialEq)]
+struct FileStamp {
+    inode: u64,
+    mtime: i64,
+    mtime_nsec: i64,
+    length: u64,
+}
+
+impl FileStamp {
+    fn read(file: &Path) -> Option<Self> {
+        let metadata = fs::metadata(file).ok()?;
+        Some(Self {
+            inode: metadata.ino(),
+            mtime: metadata.mtime(),
+            mtime_nsec: metadata.mtime_nsec(),
+            length: metadata.len(),
         })
     }
 }
 
-pub struct Tls(TlsAcceptor);
+/// Performs the server's side of handshakes, and offers HTTP/2 and HTTP/1.1.
+pub struct TlsServer(TlsAcceptor);
 
-impl Tls {
+impl TlsServer {
     pub fn new(files: TlsFiles) -> Result<Self, TlsError> {
+        // The stamps come first, so that a change during the read is noticed later.
         let file_stamps = files.file_stamps();
         let key = Arc::new(files.read()?);
-        let current = Mutex::new(Current { key, file_stamps, checked: Instant::now() });
+        let current = Mutex::new(LoadedCertificate { key, file_stamps, checked: Instant::now() });
+
         let mut config = tidewire_tls::server(rustls::DEFAULT_VERSIONS)
             .map_err(|error| TlsError { file: files.certificate.clone(), what: error.to_string() })?
             .with_no_client_auth()
@@ -89,13 +109,13 @@ impl Tls {
 #[derive(Debug)]
 struct ReloadingResolver {
     files: TlsFiles,
-    current: Mutex<Current>,
+    current: Mutex<LoadedCertificate>,
 }
 
 #[derive(Debug)]
-struct Current {
+struct LoadedCertificate {
     key: Arc<CertifiedKey>,
-    file_stamps: [Option<(u64, i64, i64, u64)>; 2],
+    file_stamps: [Option<FileStamp>; 2],
     checked: Instant,
 }
 
@@ -103,19 +123,28 @@ impl ResolvesServerCert for ReloadingResolver {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let mut current = self.current.lock();
         if current.checked.elapsed() >= RELOAD_INTERVAL {
-            current.checked = Instant::now();
-            let file_stamps = self.files.file_stamps();
-            if file_stamps != current.file_stamps {
-                match self.files.read() {
-                    Ok(key) => {
-                        (current.key, current.file_stamps) = (Arc::new(key), file_stamps);
-                        tracing::info!(certificate = %self.files.certificate.display(), "read again");
-                    }
-                    // Certificate and key may not be replaced at the same moment.
-                    Err(error) => tracing::warn!(%error, "keeping the previous certificate"),
-                }
-            }
+            current.reload_if_changed(&self.files);
         }
         Some(current.key.clone())
+    }
+}
+
+impl LoadedCertificate {
+    fn reload_if_changed(&mut self, files: &TlsFiles) {
+        self.checked = Instant::now();
+        let file_stamps = files.file_stamps();
+        if file_stamps == self.file_stamps {
+            return;
+        }
+        match files.read() {
+            Ok(key) => {
+                self.key = Arc::new(key);
+                self.file_stamps = file_stamps;
+                tracing::info!(certificate = %files.certificate.display(), "read again");
+            }
+            // Certificate and key may not be replaced at the same moment. The old stamps stay, so
+            // the next check tries again.
+            Err(error) => tracing::warn!(%error, "keeping the previous certificate"),
+        }
     }
 }

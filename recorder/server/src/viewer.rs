@@ -11,17 +11,19 @@ pub trait WebViewer: Debug + Send + Sync {
     /// The content type and content of one of the viewer's files, such as `index.html`.
     fn file(&self, name: &str) -> Option<(&'static str, &'static [u8])>;
 
-    /// Exports a time range (source times in ns since the Unix epoch) of the visible topics and tables of the recording
-    /// in a folder. `goes_on` is called periodically with the number of points so far; if it returns false, the result
-    /// is `None`.
+    /// Exports the recording in a folder: the topics and tables whose names pass `may_read`, within
+    /// a range of source times in ns since the Unix epoch.
+    ///
+    /// `should_continue` is called periodically with the number of points so far. If it returns
+    /// `false`, the result is `None`.
     ///
     /// # Errors
-    /// A message for the user.
+    /// The export has failed. The message is for the user.
     fn recording(
         &self,
         folder: &Path,
         times: RangeInclusive<i64>,
-        sees: &(dyn Fn(&str) -> bool + Sync),
-        goes_on: &(dyn Fn(usize) -> bool + Sync),
+        may_read: &(dyn Fn(&str) -> bool + Sync),
+        should_continue: &(dyn Fn(usize) -> bool + Sync),
     ) -> Result<Option<Vec<u8>>, String>;
 }

@@ -1,130 +1,89 @@
-//! Authentication and rate limiting.
+//! Authentication: decides who has sent a request.
+//!
+//! A request with a token gets that token's scope. One without gets full access, but only if it
+//! comes from this machine or the server is open to all. The tokens are cached, and read again
+//! whenever their file changes.
 
-use std::collections::HashMap;
-use std::fmt::Display;
 use std::fs;
 use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hyper::HeaderMap;
 use parking_lot::Mutex;
-use tidewire_query::ReadScope;
-use tidewire_store::{Batch, Store};
 use tokio::sync::watch;
 
-use super::Permission;
+use super::Caller;
 use super::credential::secret;
-use super::tokens::{List, PREFIX, Scope, Token, Tokens};
+use super::rate_limit::RateLimiter;
+use super::tokens::{List, PREFIX, Scope, Tokens};
+use crate::api_error::ApiError;
 use crate::request::Parameters;
-use crate::response::ApiError;
 
 /// How often the file of tokens is checked for changes.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Maximum number of callers whose request rates are tracked.
-const MAX_RATE_BUCKETS: usize = 10_000;
-
-/// An authenticated client and its scope.
-#[derive(Clone, Debug)]
-pub struct Caller {
-    scope: Arc<Scope>,
-    /// Its token, and a watch on the valid tokens.
-    token: Option<(Arc<Token>, watch::Receiver<TokenCache>)>,
-}
-
-impl Caller {
-    /// A caller without any permission.
-    pub fn anonymous() -> Self {
-        Self { scope: Arc::default(), token: None }
-    }
-
-    #[cfg(test)]
-    pub(crate) fn admin() -> Self {
-        Self { scope: Arc::new(Scope::all()), token: None }
-    }
-
-    /// Status 403 unless the caller has the permission.
-    pub fn authorize(&self, permission: Permission<'_>) -> Result<(), ApiError> {
-        self.scope.check(permission)
-    }
-
-    /// The read scope of its queries.
-    pub fn read_scope(&self) -> ReadScope {
-        if self.reads_all() { ReadScope::all() } else { ReadScope::only(self.scope.read.clone()) }
-    }
-
-    pub fn may_read(&self, table: &str) -> bool {
-        self.scope.may_read(table)
-    }
-
-    pub fn may_write(&self, table: &str) -> bool {
-        self.scope.may_write(table)
-    }
-
-    /// Whether it may read every topic and table.
-    pub fn reads_all(&self) -> bool {
-        self.scope.admin || self.scope.read.iter().any(|pattern| pattern == "*")
-    }
-
-    /// Whether it may write every topic and table.
-    pub fn writes_all(&self) -> bool {
-        self.scope.admin || self.scope.write.iter().any(|pattern| pattern == "*")
-    }
-
-    /// A batch that accepts rows only for the tables that it may write.
-    pub fn batch(&self, store: &Store) -> Batch {
-        if self.writes_all() {
-            return store.routed_batch();
-        }
-        let (scope, catalog) = (self.scope.clone(), store.catalog());
-        store.routed_batch().restrict(move |table| scope.may_write(&catalog.title(table)))
-    }
-
-    /// Returns when its token is revoked or changed.
-    pub async fn revoked(&self) -> ApiError {
-        if let Some((token, mut known)) = self.token.clone()
-            && known.wait_for(|known| !known.list.tokens.contains(&token)).await.is_ok()
-        {
-            return ApiError::unauthorized("this token was revoked");
-        }
-        std::future::pending().await
-    }
-}
-
 #[derive(Debug)]
 pub struct Authenticator {
     tokens: Tokens,
-    known: watch::Sender<TokenCache>,
-    /// The version of the file that was read last.
-    stamp: Mutex<Stamp>,
-    /// Whether requests without a token have full access.
-    open: bool,
-    /// Requests per second and caller; 0 is unlimited.
-    rate: u32,
-    rates: Mutex<HashMap<String, (Instant, f64)>>,
-    everything: Arc<Scope>,
+    /// Open requests watch the cache, so that they end when their token is revoked.
+    cache: watch::Sender<TokenCache>,
+    /// The version of the file that was read last, or `None` if there was no file.
+    stamp: Mutex<Option<TokenFileStamp>>,
+    /// Whether requests from other machines have full access without a token.
+    is_open: bool,
+    rate_limiter: RateLimiter,
+    full_access: Arc<Scope>,
 }
 
-/// Inode, links, length, and modification time.
-type Stamp = Option<(u64, u64, u64, i64, i64)>;
+/// File metadata that changes with the tokens.
+#[derive(Debug, PartialEq)]
+struct TokenFileStamp {
+    inode: u64,
+    /// On a full disk, a token is revoked by a hard link to the file.
+    links: u64,
+    length: u64,
+    ctime: i64,
+    ctime_nsec: i64,
+}
+
+impl TokenFileStamp {
+    fn read(file: &Path) -> Option<Self> {
+        let metadata = fs::metadata(file).ok()?;
+        Some(Self {
+            inode: metadata.ino(),
+            links: metadata.nlink(),
+            length: metadata.len(),
+            ctime: metadata.ctime(),
+            ctime_nsec: metadata.ctime_nsec(),
+        })
+    }
+}
 
 #[derive(Debug, Default)]
-struct TokenCache {
-    list: List,
+pub(super) struct TokenCache {
+    pub list: List,
     /// The file cannot be read, so the list is outdated.
     is_stale: bool,
 }
 
 impl Authenticator {
-    pub fn new(tokens: Tokens, open: bool, rate: u32) -> Self {
-        let (known, stamp, rates) = Default::default();
-        Self { tokens, known, stamp, open, rate, rates, everything: Arc::new(Scope::all()) }
+    pub fn new(tokens: Tokens, is_open: bool, max_rate: u32) -> Self {
+        Self {
+            tokens,
+            cache: watch::Sender::default(),
+            stamp: Mutex::default(),
+            is_open,
+            rate_limiter: RateLimiter::new(max_rate),
+            full_access: Arc::new(Scope::all()),
+        }
     }
 
-    /// Authenticates a request. `is_synced` returns whether this recorder has all tokens of the cluster.
-    pub fn admit(
+    /// Authenticates a request. `is_synced` returns whether this recorder has all tokens of the
+    /// cluster.
+    pub fn authenticate(
         &self,
         peer: IpAddr,
         host: Option<&str>,
@@ -133,52 +92,55 @@ impl Authenticator {
         is_synced: impl Fn() -> bool,
     ) -> Result<Caller, ApiError> {
         let secret = secret(headers, parameters);
-        // Local clients often send a dummy password because they require one.
-        if let Some(secret) = secret.as_ref().filter(|secret| secret.starts_with(PREFIX)) {
-            self.reload();
-            let known = self.known.borrow();
-            let Some(token) = known.list.find(secret).cloned().map(Arc::new) else {
-                // After 401 a sender drops its points.
-                if (known.is_stale || !is_synced()) && !known.list.is_revoked(secret) {
-                    return Err(ApiError::busy("this server cannot check tokens now"));
-                }
-                return Err(ApiError::unauthorized(
-                    "this token is not known here: it was revoked, or is another recording's",
-                ));
-            };
-            self.check_rate(&token.name)?;
-            let scope = Arc::new(token.scope.clone());
-            return Ok(Caller { scope, token: Some((token, self.known.subscribe())) });
+        // Many clients insist on sending a password, so one without the prefix counts as no token.
+        if let Some(secret) = &secret
+            && secret.starts_with(PREFIX)
+        {
+            return self.authenticate_token(secret, is_synced);
         }
-        let is_here = peer.to_canonical().is_loopback() && !is_proxied(headers);
-        if !self.open && !is_here {
-            let why =
-                if secret.is_some() { "what was sent as a password is not a token; " } else { "" };
-            return Err(ApiError::unauthorized(format!(
-                "{why}a token is needed from other machines: `tidewire token add` makes one; send it as \
-                 `Authorization: Bearer …`, or as the password of any user"
-            )));
+
+        if !self.is_open {
+            let is_from_this_machine = peer.to_canonical().is_loopback() && !is_proxied(headers);
+            if !is_from_this_machine {
+                return Err(token_required(secret.is_some()));
+            }
+            check_host(host)?;
         }
-        if !self.open && !host.is_none_or(is_local_host_name) {
-            // DNS rebinding: a web page can point its own host name at this address.
-            return Err(ApiError::new(
-                403,
-                "the address in this request is a public host name: use localhost or an IP address, \
-                 or send a token",
-            ));
-        }
-        self.check_rate(peer)?;
-        Ok(Caller { scope: self.everything.clone(), token: None })
+        self.rate_limiter.check(peer)?;
+        Ok(Caller::without_token(self.full_access.clone()))
     }
 
-    /// Detects revocations while requests with a token are open, and saves those of a full disk. It never returns.
+    fn authenticate_token(
+        &self,
+        secret: &str,
+        is_synced: impl Fn() -> bool,
+    ) -> Result<Caller, ApiError> {
+        self.reload();
+        let cache = self.cache.borrow();
+        let Some(token) = cache.list.find(secret) else {
+            // After 401 a sender drops its points, so it is told to retry if the token may be
+            // valid.
+            let may_lack_tokens = cache.is_stale || !is_synced();
+            if may_lack_tokens && !cache.list.is_revoked(secret) {
+                return Err(ApiError::busy("this server cannot check tokens now"));
+            }
+            return Err(ApiError::unauthorized(
+                "this token is not known here: it was revoked, or is another recording's",
+            ));
+        };
+        self.rate_limiter.check(&token.name)?;
+        Ok(Caller::with_token(token.clone(), self.cache.subscribe()))
+    }
+
+    /// Reloads the tokens periodically, so that open requests notice a revocation. It also writes
+    /// the revocations into the file that a full disk has left as links. It never returns.
     pub async fn watch(&self) {
         loop {
             tokio::time::sleep(RELOAD_INTERVAL).await;
             self.reload();
-            if self.known.borrow().list.has_links {
+            if self.cache.borrow().list.has_links {
                 let tokens = self.tokens.clone();
-                // It fails for as long as the disk is full.
+                // This fails for as long as the disk is full.
                 let _ = tokio::task::spawn_blocking(move || tokens.save_links()).await;
             }
         }
@@ -186,43 +148,46 @@ impl Authenticator {
 
     /// Reloads the token file if it has changed.
     fn reload(&self) {
-        let mut stamp = self.stamp.lock();
-        let file = fs::metadata(self.tokens.file()).ok();
-        let now = file
-            .map(|file| (file.ino(), file.nlink(), file.len(), file.ctime(), file.ctime_nsec()));
-        if now == *stamp && !self.known.borrow().is_stale {
+        let mut last_stamp = self.stamp.lock();
+        let stamp = TokenFileStamp::read(&self.tokens.file());
+        let has_changed = stamp != *last_stamp;
+        if !has_changed && !self.cache.borrow().is_stale {
             return;
         }
+
         match self.tokens.read() {
-            Ok(list) => drop(self.known.send_replace(TokenCache { list, is_stale: false })),
-            Err(error) if now != *stamp => {
-                tracing::error!(%error, "keeping the previous tokens");
-                self.known.send_modify(|known| known.is_stale = true);
+            Ok(list) => {
+                self.cache.send_replace(TokenCache { list, is_stale: false });
             }
+            Err(error) if has_changed => {
+                tracing::error!(%error, "keeping the previous tokens");
+                self.cache.send_modify(|cache| cache.is_stale = true);
+            }
+            // The error of this version of the file is logged already.
             Err(_) => {}
         }
-        *stamp = now;
+        *last_stamp = stamp;
     }
+}
 
-    /// A token bucket that holds one second's worth of requests.
-    fn check_rate(&self, name: impl Display) -> Result<(), ApiError> {
-        if self.rate == 0 {
-            return Ok(());
-        }
-        let (now, limit) = (Instant::now(), f64::from(self.rate));
-        let mut rates = self.rates.lock();
-        if rates.len() >= MAX_RATE_BUCKETS {
-            rates.retain(|_, (since, _)| now - *since < Duration::from_secs(1));
-        }
-        let (since, left) = rates.entry(name.to_string()).or_insert((now, limit));
-        *left = (*left + (now - *since).as_secs_f64() * limit).min(limit);
-        *since = now;
-        if *left < 1.0 {
-            return Err(ApiError::rate_limited(self.rate));
-        }
-        *left -= 1.0;
-        Ok(())
+fn token_required(has_password: bool) -> ApiError {
+    let why = if has_password { "what was sent as a password is not a token; " } else { "" };
+    ApiError::unauthorized(format!(
+        "{why}a token is needed from other machines: `tidewire token add` makes one; send it as \
+         `Authorization: Bearer …`, or as the password of any user"
+    ))
+}
+
+/// Protects against DNS rebinding: a web page can point its own host name at this address.
+fn check_host(host: Option<&str>) -> Result<(), ApiError> {
+    if host.is_none_or(is_local_host_name) {
+        return Ok(());
     }
+    Err(ApiError::new(
+        403,
+        "the address in this request is a public host name: use localhost or an IP address, \
+         or send a token",
+    ))
 }
 
 /// Whether a local proxy has forwarded the request.
@@ -232,14 +197,20 @@ fn is_proxied(headers: &HeaderMap) -> bool {
 
 /// Whether a host name can only resolve locally. A public name can be pointed at any address.
 fn is_local_host_name(host: &str) -> bool {
-    let name = match host.strip_prefix('[') {
-        Some(rest) => return rest.contains(']'),
-        None => host.rsplit_once(':').map_or(host, |(name, _)| name),
-    };
-    let name = name.trim_end_matches('.').to_ascii_lowercase();
-    let last = name.rsplit_once('.').map(|(_, last)| last);
-    name.parse::<IpAddr>().is_ok()
-        || last.is_none_or(|last| ["localhost", "local", "lan", "internal", "arpa"].contains(&last))
+    if let Some(ipv6_address) = host.strip_prefix('[') {
+        return ipv6_address.contains(']');
+    }
+    let without_port = host.rsplit_once(':').map_or(host, |(name, _)| name);
+    let name = without_port.trim_end_matches('.').to_ascii_lowercase();
+    if name.parse::<IpAddr>().is_ok() {
+        return true;
+    }
+    match name.rsplit_once('.') {
+        Some((_, top_level)) => {
+            ["localhost", "local", "lan", "internal", "arpa"].contains(&top_level)
+        }
+        None => true,
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Authorization: the one check of what a caller may do.
 //!
-//! The router has no state. A handler reaches the store only through [`Authorized`], so it does not compile until it names the
-//! permission that it needs.
+//! The router has no state. A handler reaches the store only through [`Authorized`], so it does not
+//! compile until it names the permission that it needs.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use tidewire_store::tables::names_database;
 
 use super::Caller;
 use super::tokens::Scope;
-use crate::response::ApiError;
-use crate::routes::Shared;
+use crate::api_error::ApiError;
+use crate::context::ServerContext;
 
 /// What a request would do.
 #[derive(Clone, Copy, Debug)]
 pub enum Permission<'a> {
-    /// Query. The caller's [read scope](Caller::sight) determines which tables.
+    /// Query. The caller's [read scope](Caller::read_scope) determines which tables.
     Read,
     /// Write. The caller's [`batch`](Caller::batch) determines which tables.
     Write,
@@ -28,47 +28,64 @@ pub enum Permission<'a> {
     WriteInto(&'a str),
     /// Create this database, with the default retention.
     CreateDatabase(&'a str),
-    /// Delete, drop, change retention or change the cluster. Holds the action, for the error message.
+    /// Delete, drop, change retention or change the cluster. Holds the action, for the error
+    /// message.
     Admin(&'a str),
+}
+
+impl Permission<'_> {
+    /// The message for a caller that lacks this permission.
+    fn refusal(self) -> String {
+        match self {
+            Self::Read => "this token may only write".to_owned(),
+            Self::Write => "this token may only read".to_owned(),
+            Self::WriteInto(name) => format!(
+                "this token may not write into {name:?}: that requires one with --write '{name}.*'"
+            ),
+            Self::CreateDatabase(name) => format!(
+                "this token may not CREATE DATABASE {name:?}: that requires one with admin, \
+                 or with --write '{name}.*'"
+            ),
+            Self::Admin(action) => {
+                format!("this token may not {action}: that requires one with admin")
+            }
+        }
+    }
 }
 
 impl Scope {
     pub(super) fn check(&self, permission: Permission<'_>) -> Result<(), ApiError> {
-        let refusal = match permission {
-            _ if self.admin => return Ok(()),
-            Permission::Read if !self.read.is_empty() => return Ok(()),
-            Permission::Read => "this token may only write".to_owned(),
-            Permission::Write if !self.write.is_empty() => return Ok(()),
-            Permission::Write => "this token may only read".to_owned(),
-            Permission::WriteInto(name) if self.write.iter().any(|it| reaches(it, name)) => {
-                return Ok(());
-            }
+        if self.allows(permission) {
+            return Ok(());
+        }
+        Err(ApiError::new(403, permission.refusal()))
+    }
+
+    fn allows(&self, permission: Permission<'_>) -> bool {
+        if self.admin {
+            return true;
+        }
+        match permission {
+            Permission::Read => !self.read.is_empty(),
+            Permission::Write => !self.write.is_empty(),
             Permission::WriteInto(name) => {
-                format!(
-                    "this token may not write into {name:?}: that requires one with --write '{name}.*'"
-                )
+                self.write.iter().any(|pattern| can_match_in(pattern, name))
             }
-            Permission::CreateDatabase(name)
-                if self.write.iter().any(|it| names_database(it, name)) =>
-            {
-                return Ok(());
+            Permission::CreateDatabase(name) => {
+                self.write.iter().any(|pattern| names_database(pattern, name))
             }
-            Permission::CreateDatabase(name) => format!(
-                "this token may not CREATE DATABASE {name:?}: that requires one with admin, or with --write '{name}.*'"
-            ),
-            Permission::Admin(what) => {
-                format!("this token may not {what}: that requires one with admin")
-            }
-        };
-        Err(ApiError::new(403, refusal))
+            Permission::Admin(_) => false,
+        }
     }
 }
 
-/// Whether a pattern can match a table of a database.
-fn reaches(pattern: &str, database: &str) -> bool {
+/// Whether a token's pattern can match any table of a database. Tables are named `DATABASE.TABLE`,
+/// except in the default database, where any pattern may match.
+fn can_match_in(pattern: &str, database: &str) -> bool {
     let prefix = format!("{database}.");
-    let fits_prefix = pattern.split_once('*').is_some_and(|(head, _)| prefix.starts_with(head));
-    database == DATABASE || fits_prefix || pattern.starts_with(&prefix)
+    let wildcard_covers_prefix =
+        pattern.split_once('*').is_some_and(|(head, _)| prefix.starts_with(head));
+    database == DATABASE || wildcard_covers_prefix || pattern.starts_with(&prefix)
 }
 
 /// What a route needs before its handler runs.
@@ -83,7 +100,7 @@ pub struct AlertAdmin;
 pub struct BoardAdmin;
 pub struct QueryAdmin;
 pub struct RestoreAdmin;
-/// It depends on the request: the handler calls [`Caller::authorize`].
+/// The permission depends on the request, so the handler calls [`Caller::authorize`].
 pub struct PerRequest;
 
 impl Requirement for Read {
@@ -122,17 +139,25 @@ impl Requirement for PerRequest {
 
 /// Marks a request as authenticated. Only [`Authorized`] can unwrap it.
 #[derive(Clone)]
-pub struct Authenticated(Arc<Shared>, Caller);
+pub struct Authenticated(Arc<ServerContext>, Caller);
 
 impl Authenticated {
-    pub fn new(shared: Arc<Shared>, caller: Caller) -> Self {
-        Self(shared, caller)
+    pub fn new(context: Arc<ServerContext>, caller: Caller) -> Self {
+        Self(context, caller)
+    }
+
+    fn authorize<R: Requirement>(self) -> Result<Authorized<R>, ApiError> {
+        let Self(context, caller) = self;
+        if let Some(permission) = R::PERMISSION {
+            caller.authorize(permission)?;
+        }
+        Ok(Authorized { context, caller, requirement: PhantomData })
     }
 }
 
 /// The server's state, for a caller that meets a requirement.
 pub struct Authorized<R> {
-    pub shared: Arc<Shared>,
+    pub context: Arc<ServerContext>,
     pub caller: Caller,
     requirement: PhantomData<R>,
 }
@@ -141,14 +166,10 @@ impl<R: Requirement> FromRequestParts<()> for Authorized<R> {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, (): &()) -> Result<Self, Response> {
-        let known = parts
-            .extensions
-            .remove()
-            .ok_or_else(|| ApiError::unauthorized("the sender is not known"));
-        let checked = known.and_then(|Authenticated(shared, caller)| {
-            R::PERMISSION.map_or(Ok(()), |permission| caller.authorize(permission))?;
-            Ok(Self { shared, caller, requirement: PhantomData })
-        });
-        checked.map_err(|problem| problem.refuse(parts.uri.path(), &parts.headers))
+        let authorized = match parts.extensions.remove::<Authenticated>() {
+            Some(authenticated) => authenticated.authorize(),
+            None => Err(ApiError::unauthorized("the sender is not known")),
+        };
+        authorized.map_err(|error| error.into_response_for(parts.uri.path(), &parts.headers))
     }
 }

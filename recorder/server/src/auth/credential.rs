@@ -8,38 +8,49 @@ use hyper::header::{AUTHORIZATION, COOKIE};
 
 use crate::request::Parameters;
 
-/// The token's secret, from any place where clients put passwords: `Authorization` with `Bearer`, `Token` or `Basic`,
-/// or the parameter `p` of InfluxDB 1. The user name is ignored, unless there is no password. The dashboard sends a
-/// cookie for embedded resources, so that the token is in no URL.
+/// The token's secret, from any place where clients put passwords: `Authorization` with `Bearer`,
+/// `Token` or `Basic`, or the parameter `p` of InfluxDB 1. The user name is ignored, unless there
+/// is no password. The dashboard sends a cookie for embedded resources, so that the token is in no
+/// URL.
 pub fn secret(headers: &HeaderMap, parameters: &Parameters) -> Option<String> {
     let header = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let secret = match header.and_then(|value| value.trim().split_once(' ')) {
-        Some((way, text)) if way.eq_ignore_ascii_case("basic") => {
-            // Arrow's Go library sends no padding.
-            let pair = BASE64_STANDARD_NO_PAD.decode(text.trim().trim_end_matches('=')).ok()?;
-            password(&String::from_utf8(pair).ok()?).to_owned()
-        }
-        Some((way, text)) if way.eq_ignore_ascii_case("bearer") => text.trim().to_owned(),
-        Some((way, text)) if way.eq_ignore_ascii_case("token") => password(text.trim()).to_owned(),
-        // An unknown scheme, or a bare token.
-        _ => match header {
-            Some(text) => text.trim().to_owned(),
-            None => match parameters.get("p").or(parameters.get("u")) {
-                Some(text) => text.to_owned(),
-                None => cookie(headers)?,
-            },
-        },
+    let secret = if let Some(header) = header {
+        from_authorization(header.trim())?
+    } else if let Some(parameter) = parameters.get("p").or(parameters.get("u")) {
+        parameter.to_owned()
+    } else {
+        from_cookie(headers)?
     };
     (!secret.is_empty()).then_some(secret)
 }
 
-fn cookie(headers: &HeaderMap) -> Option<String> {
-    let all = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
-    let mut pairs =
-        all.flat_map(|text| text.split(';')).flat_map(|pair| parse(pair.trim().as_bytes()));
-    pairs.find(|(name, _)| name == "tidewire_token").map(|(_, value)| value.into_owned())
+fn from_authorization(header: &str) -> Option<String> {
+    let Some((scheme, credentials)) = header.split_once(' ') else {
+        // The header is a bare token.
+        return Some(header.to_owned());
+    };
+    let credentials = credentials.trim();
+    if scheme.eq_ignore_ascii_case("basic") {
+        // Arrow's Go library sends no padding.
+        let pair = BASE64_STANDARD_NO_PAD.decode(credentials.trim_end_matches('=')).ok()?;
+        Some(password(&String::from_utf8(pair).ok()?).to_owned())
+    } else if scheme.eq_ignore_ascii_case("bearer") {
+        Some(credentials.to_owned())
+    } else if scheme.eq_ignore_ascii_case("token") {
+        Some(password(credentials).to_owned())
+    } else {
+        Some(header.to_owned())
+    }
 }
 
+fn from_cookie(headers: &HeaderMap) -> Option<String> {
+    let values = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
+    let mut cookies =
+        values.flat_map(|text| text.split(';')).flat_map(|pair| parse(pair.trim().as_bytes()));
+    cookies.find(|(name, _)| name == "tidewire_token").map(|(_, value)| value.into_owned())
+}
+
+/// The secret in `user:secret`, `secret:` or `secret`.
 fn password(pair: &str) -> &str {
     match pair.split_once(':') {
         Some((user, "")) => user,

@@ -1,6 +1,7 @@
 //! API tokens, which authenticate clients on other hosts.
 //!
-//! A recording stores them in `tokens.json`, with only a hash of each secret. A server notices changes within a second.
+//! A recording stores them in `tokens.json`, with only a hash of each secret. A server notices
+//! changes within a second.
 //!
 //! ```
 //! use tidewire_server::tokens::{Scope, Tokens};
@@ -40,7 +41,8 @@ pub const PREFIX: &str = "tw_";
 const SECRET_BYTES: usize = 24;
 const FILE: &str = "tokens.json";
 
-/// On a full disk a token is revoked by a hard link to the file, which takes no space. Its name is this prefix and the token's hash.
+/// On a full disk a token is revoked by a hard link to the file, which takes no space. Its name is
+/// this prefix and the token's hash.
 const REVOCATION_LINK: &str = "tokens.revoked-";
 
 /// The tokens of a recording.
@@ -53,7 +55,7 @@ pub struct Tokens {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Token {
-    /// Its name, such as the program that uses it.
+    /// The token's name, such as that of the program that uses it.
     pub name: String,
     /// Creation time in seconds since the Unix epoch.
     pub created: u64,
@@ -79,6 +81,7 @@ pub struct Scope {
 }
 
 impl Scope {
+    /// Full access.
     pub fn all() -> Self {
         Self { admin: true, ..Self::default() }
     }
@@ -126,25 +129,37 @@ pub(super) struct List {
     /// Hashes of revoked tokens, so that another recorder does not bring them back.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     revoked: BTreeSet<String>,
-    /// Some revocations are only links.
+    /// Some revocations exist only as a [`REVOCATION_LINK`], and are not in the file yet.
     #[serde(skip)]
     pub has_links: bool,
 }
 
 impl List {
     /// Looks up a token by its secret. Hashes are compared, so the timing reveals nothing.
-    pub fn find(&self, text: &str) -> Option<&Token> {
-        let hash = hash(text);
+    pub fn find(&self, secret: &str) -> Option<&Token> {
+        let hash = hash(secret);
         self.tokens.iter().find(|token| token.hash == hash)
     }
 
-    pub fn is_revoked(&self, text: &str) -> bool {
-        self.revoked.contains(&hash(text))
+    pub fn is_revoked(&self, secret: &str) -> bool {
+        self.revoked.contains(&hash(secret))
     }
 
     fn revoke(&mut self, hashes: impl IntoIterator<Item = String>) {
         self.revoked.extend(hashes);
         self.tokens.retain(|token| !self.revoked.contains(&token.hash));
+    }
+
+    /// The tokens of both lists that neither has revoked, in order of creation.
+    fn merged_with(&self, other: Self) -> Self {
+        let known: BTreeSet<&str> = self.tokens.iter().map(|token| &*token.hash).collect();
+        let new_tokens = other.tokens.into_iter().filter(|token| !known.contains(&*token.hash));
+
+        let mut merged = self.clone();
+        merged.tokens.extend(new_tokens);
+        merged.revoke(other.revoked);
+        merged.tokens.sort_by_key(|token| token.created);
+        merged
     }
 }
 
@@ -168,7 +183,8 @@ impl Tokens {
     }
 
     pub(super) fn read(&self) -> Result<List, TokenError> {
-        // IMPORTANT: first, since a link is removed only after the file has its revocation.
+        // IMPORTANT: the links are read first, since a link is removed only after the file has its
+        // revocation.
         let linked = self.linked_revocations()?;
         let mut list = match fs::read(self.file()) {
             Ok(text) => self.parse(&text)?,
@@ -190,19 +206,21 @@ impl Tokens {
         let mut hashes = Vec::new();
         for entry in entries {
             let name = entry.map_err(failed)?.file_name();
-            hashes.extend(name.to_string_lossy().strip_prefix(REVOCATION_LINK).map(str::to_owned));
+            if let Some(hash) = name.to_string_lossy().strip_prefix(REVOCATION_LINK) {
+                hashes.push(hash.to_owned());
+            }
         }
         Ok(hashes)
     }
 
-    fn link_of(&self, hash: &str) -> PathBuf {
+    fn link_path(&self, hash: &str) -> PathBuf {
         self.dir.join(format!("{REVOCATION_LINK}{hash}"))
     }
 
     /// Revokes tokens without writing the file.
     fn link_revocations<'t>(&self, tokens: impl IntoIterator<Item = &'t Token>) -> io::Result<()> {
         for token in tokens {
-            fs::hard_link(self.file(), self.link_of(&token.hash))?;
+            fs::hard_link(self.file(), self.link_path(&token.hash))?;
         }
         File::open(&self.dir)?.sync_all()
     }
@@ -217,10 +235,11 @@ impl Tokens {
         json::decode(text).map_err(|what| TokenError::Damaged { file: self.file(), what })
     }
 
-    /// All tokens and revocations, for [`Self::merge`] on another recorder. Equal contents give equal bytes.
+    /// All tokens and revocations, for [`Self::merge`] on another recorder. Equal contents give
+    /// equal bytes.
     ///
     /// # Errors
-    /// As [`Self::list`].
+    /// The file cannot be read, or is invalid.
     pub fn export(&self) -> Result<Vec<u8>, TokenError> {
         let mut list = self.read()?;
         list.tokens.sort_by(|a, b| a.hash.cmp(&b.hash));
@@ -245,21 +264,19 @@ impl Tokens {
             }
             read => read?,
         };
-        let mut merged = before.clone();
-        let known: BTreeSet<&str> = before.tokens.iter().map(|token| &*token.hash).collect();
-        merged
-            .tokens
-            .extend(other.tokens.into_iter().filter(|token| !known.contains(&*token.hash)));
-        merged.revoke(other.revoked);
-        merged.tokens.sort_by_key(|token| token.created);
+
+        let merged = before.merged_with(other);
         if merged == before {
             return Ok(());
         }
-        self.replace(&merged).inspect_err(|_| {
+        if let Err(error) = self.replace(&merged) {
             // The merge is retried, but a revoked token must not work until then.
-            let gone = before.tokens.iter().filter(|token| merged.revoked.contains(&token.hash));
-            let _ = self.link_revocations(gone);
-        })
+            let revoked_tokens =
+                before.tokens.iter().filter(|token| merged.revoked.contains(&token.hash));
+            let _ = self.link_revocations(revoked_tokens);
+            return Err(error);
+        }
+        Ok(())
     }
 
     /// Creates a token and returns its secret, which is not stored.
@@ -273,16 +290,18 @@ impl Tokens {
         if !scope.admin && scope.read.is_empty() && scope.write.is_empty() {
             return Err(TokenError::Useless(name.to_owned()));
         }
+
         let _lock = self.lock()?;
         let mut list = self.read()?;
         if list.tokens.iter().any(|token| token.name == name) {
             return Err(TokenError::Taken(name.to_owned()));
         }
-        let text = format!("{PREFIX}{}", hex(&rand::random::<[u8; SECRET_BYTES]>()));
+
+        let secret = format!("{PREFIX}{}", hex(&rand::random::<[u8; SECRET_BYTES]>()));
         let created = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        list.tokens.push(Token { name: name.to_owned(), created, scope, hash: hash(&text) });
+        list.tokens.push(Token { name: name.to_owned(), created, scope, hash: hash(&secret) });
         self.replace(&list)?;
-        Ok(text)
+        Ok(secret)
     }
 
     /// Revokes a token; `false` if there is none of this name.
@@ -292,13 +311,16 @@ impl Tokens {
     pub fn revoke(&self, name: &str) -> Result<bool, TokenError> {
         let _lock = self.lock()?;
         let mut list = self.read()?;
-        let gone: Vec<Token> = list.tokens.extract_if(.., |token| token.name == name).collect();
-        if gone.is_empty() {
+        let revoked_tokens: Vec<Token> =
+            list.tokens.extract_if(.., |token| token.name == name).collect();
+        if revoked_tokens.is_empty() {
             return Ok(false);
         }
-        list.revoke(gone.iter().map(|token| token.hash.clone()));
+
+        list.revoke(revoked_tokens.iter().map(|token| token.hash.clone()));
         if let Err(error) = self.replace(&list) {
-            self.link_revocations(&gone).map_err(|_| error)?;
+            // A revocation must also work on a full disk.
+            self.link_revocations(&revoked_tokens).map_err(|_| error)?;
         }
         Ok(true)
     }
@@ -311,32 +333,41 @@ impl Tokens {
         Ok(dir)
     }
 
+    /// Replaces the file atomically. The caller holds the lock, and `list` includes the revocations
+    /// that are links.
     fn replace(&self, list: &List) -> Result<(), TokenError> {
-        let (file, new) = (self.file(), self.dir.join(format!("{FILE}.new")));
         let linked = self.linked_revocations()?;
-        let write = || {
-            let mut out = OpenOptions::new()
-                .write(true)
-                .create(true)
-                .truncate(true)
-                .mode(0o600)
-                .open(&new)?;
-            // The server runs as the owner of its recording, also if root adds the token.
-            let owner =
-                fs::metadata(self.dir.join(MANIFEST)).or_else(|_| fs::metadata(&self.dir))?;
-            if out.metadata()?.uid() != owner.uid() && rustix::process::geteuid().is_root() {
-                fchown(&out, Some(owner.uid()), Some(owner.gid()))?;
-            }
-            out.write_all(&json::encode(list))?;
-            out.sync_all()?;
-            fs::rename(&new, &file)?;
-            File::open(&self.dir)?.sync_all()?;
-            linked.iter().try_for_each(|hash| fs::remove_file(self.link_of(hash)))
-        };
-        write().map_err(|source| TokenError::Io { file: file.clone(), source })
+        let failed = |source| TokenError::Io { file: self.file(), source };
+        self.write_atomically(&json::encode(list)).map_err(failed)?;
+
+        // The file has these revocations now.
+        for hash in &linked {
+            fs::remove_file(self.link_path(hash)).map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    fn write_atomically(&self, content: &[u8]) -> io::Result<()> {
+        let new_path = self.dir.join(format!("{FILE}.new"));
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&new_path)?;
+        // The server runs as the owner of its recording, also if root adds the token.
+        let owner = fs::metadata(self.dir.join(MANIFEST)).or_else(|_| fs::metadata(&self.dir))?;
+        if file.metadata()?.uid() != owner.uid() && rustix::process::geteuid().is_root() {
+            fchown(&file, Some(owner.uid()), Some(owner.gid()))?;
+        }
+
+        file.write_all(content)?;
+        file.sync_all()?;
+        fs::rename(&new_path, self.file())?;
+        File::open(&self.dir)?.sync_all()
     }
 }
 
-fn hash(text: &str) -> String {
-    hex(&Sha256::digest(text))
+fn hash(secret: &str) -> String {
+    hex(&Sha256::digest(secret))
 }

@@ -1,11 +1,12 @@
-//! The ranges and scales of a panel's axes.
+//! Parses the `axes` of a panel in a board, such as `{left: {min: 1, scale: log}}`. Errors are
+//! collected in `problems`.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 use tidewire_yaml::{Node, Problems};
 
-use super::values::{number, word};
+use super::values::{number, one_of};
 
 /// The settings by side: `left`, `right` or `bottom`.
 pub type Axes = BTreeMap<&'static str, AxisSettings>;
@@ -32,17 +33,26 @@ pub fn parse(node: &Node, panel_type: &str, problems: &mut Problems) -> Option<A
             return None;
         }
     };
+
     let fields = problems.fields(node, "`axes`", sides)?;
-    let axes = sides.iter().filter_map(|&side| Some((side, axis(fields.get(side)?, problems)?)));
-    Some(axes.collect())
+    let mut axes = Axes::new();
+    for &side in sides {
+        if let Some(node) = fields.get(side)
+            && let Some(settings) = parse_axis(node, problems)
+        {
+            axes.insert(side, settings);
+        }
+    }
+    Some(axes)
 }
 
-fn axis(node: &Node, problems: &mut Problems) -> Option<AxisSettings> {
+fn parse_axis(node: &Node, problems: &mut Problems) -> Option<AxisSettings> {
     let fields = problems.fields(node, "an axis", &["min", "max", "scale"])?;
     let min = fields.get("min").and_then(|node| number(node, "`min`", problems));
     let max = fields.get("max").and_then(|node| number(node, "`max`", problems));
     let scale =
-        fields.get("scale").and_then(|node| word(node, "scale", &["linear", "log"], problems));
+        fields.get("scale").and_then(|node| one_of(node, "scale", &["linear", "log"], problems));
+
     if min.zip(max).is_some_and(|(min, max)| min >= max) {
         problems.add(&fields.span, "`max` is not above `min`", "change one of them");
     }

@@ -1,67 +1,84 @@
-//! Finds the errors that spoil one panel. The server still shows such a board, so that the panel can be corrected there.
+//! The strict check of a board file: beyond parsing, it finds SQL syntax errors and undeclared
+//! variables.
+//!
+//! Such an error spoils only one panel. The server still shows the board, so that the panel can be
+//! corrected there.
 
 use std::sync::Arc;
 
 use tidewire_query::{QueryError, check_sql, parameter_names};
 use tidewire_yaml::{Content, Node, Problems, Source, Value, read, suggest};
 
-use super::parse::{describe, parse};
-use super::values::text;
+use super::BoardError;
+use super::parse::parse;
+use super::values::{is_variable_name, text};
 
 /// What the page substitutes in SQL besides variables.
 const PLACEHOLDERS: [&str; 3] = ["$from", "$to", "$step"];
 
 /// Returns the number of charts, or all errors.
-pub fn check(source: &Arc<Source>) -> Result<usize, String> {
+pub fn check(source: &Arc<Source>) -> Result<usize, BoardError> {
     let board = parse(source)?;
-    let variables: Vec<_> = board.variables.iter().map(|it| format!("${}", it.name)).collect();
+    let variables: Vec<_> =
+        board.variables.iter().map(|variable| format!("${}", variable.name)).collect();
     let variables: Vec<_> = variables.iter().map(String::as_str).collect();
-    let root = read(source, Content::Value).map_err(describe)?;
+
+    // A parsed board has no positions for the messages, so the YAML is read again.
+    let root = read(source, Content::Value).map_err(BoardError::Invalid)?;
     let mut problems = Problems::default();
-    charts(&root, &variables, &mut problems);
-    if problems.is_empty() { Ok(board.panels.len()) } else { Err(describe(problems.into_vec())) }
+    check_charts(&root, &variables, &mut problems);
+    if !problems.is_empty() {
+        return Err(BoardError::Invalid(problems.into_vec()));
+    }
+    Ok(board.panels.len())
 }
 
 /// Visits the charts and series in a node of a board that parses.
-fn charts(node: &Node, variables: &[&str], problems: &mut Problems) {
+fn check_charts(node: &Node, variables: &[&str], problems: &mut Problems) {
     if let Value::List(items) = &node.value {
-        return items.iter().for_each(|item| charts(item, variables, problems));
+        for item in items {
+            check_charts(item, variables, problems);
+        }
+        return;
     }
-    for (key, node) in problems.map(node, "a chart").iter().flat_map(|it| &it.entries) {
+    let Some(chart) = problems.map(node, "a chart") else { return };
+    for (key, node) in &chart.entries {
         match &*key.text {
-            "charts" | "series" => charts(node, variables, problems),
-            "sql" => sql(node, variables, problems),
+            "charts" | "series" => check_charts(node, variables, problems),
+            "sql" => check_statement(node, variables, problems),
             // Without variables, `$` is an ordinary character.
-            "tags" if !variables.is_empty() => tags(node, variables, problems),
+            "tags" if !variables.is_empty() => check_tags(node, variables, problems),
             _ => {}
         }
     }
 }
 
-fn tags(node: &Node, variables: &[&str], problems: &mut Problems) {
-    let is_name = |it: &str| !it.is_empty() && it.chars().all(|c| c.is_alphanumeric() || c == '_');
-    for (_, node) in problems.map(node, "`tags`").iter().flat_map(|it| &it.entries) {
+fn check_tags(node: &Node, variables: &[&str], problems: &mut Problems) {
+    let Some(tags) = problems.map(node, "`tags`") else { return };
+    for (_, node) in &tags.entries {
         let value = text(node, "a tag", problems).unwrap_or_default();
-        if value.strip_prefix('$').is_some_and(is_name) {
-            declared(&value, node, variables, problems);
+        if value.strip_prefix('$').is_some_and(is_variable_name) {
+            check_declared(&value, node, variables, problems);
         }
     }
 }
 
-fn sql(node: &Node, variables: &[&str], problems: &mut Problems) {
+fn check_statement(node: &Node, variables: &[&str], problems: &mut Problems) {
     let sql = text(node, "`sql`", problems).unwrap_or_default();
-    // A panel also shows statements other than SELECT, such as SHOW TABLES.
+    // Only syntax errors count, since a panel also shows statements other than SELECT, such as SHOW
+    // TABLES.
     if let Err(QueryError::Syntax { message, hint, .. }) = check_sql(&sql) {
         let remedy = hint.unwrap_or_else(|| "correct the statement".to_owned());
-        return problems.add(&node.span, format!("SQL syntax error: {message}"), remedy);
+        problems.add(&node.span, format!("SQL syntax error: {message}"), remedy);
+        return;
     }
     let known = [variables, &PLACEHOLDERS].concat();
     for name in parameter_names(&sql).unwrap_or_default() {
-        declared(&format!("${name}"), node, &known, problems);
+        check_declared(&format!("${name}"), node, &known, problems);
     }
 }
 
-fn declared(name: &str, node: &Node, known: &[&str], problems: &mut Problems) {
+fn check_declared(name: &str, node: &Node, known: &[&str], problems: &mut Problems) {
     if !known.contains(&name) {
         let remedy = format!("{}; or declare it under `variables:`", suggest::remedy(name, known));
         problems.add(&node.span, format!("the board has no variable `{name}`"), remedy);
@@ -87,7 +104,11 @@ mod tests {
             (PUMP, "{table: t, fields: f, tags: {point: $pump, currency: $}}"),
             ("", "{table: t, fields: f, tags: {point: $x}}"),
         ] {
-            assert_eq!(check(&source(head, chart)), Ok(1), "{chart}");
+            assert_eq!(
+                check(&source(head, chart)).map_err(|error| error.to_string()),
+                Ok(1),
+                "{chart}"
+            );
         }
     }
 
@@ -102,7 +123,7 @@ mod tests {
             ("sql: SELECT max(a FROM t", "SQL syntax error"),
         ] {
             let source = source(PUMP, chart);
-            let error = check(&source).expect_err(chart);
+            let error = check(&source).expect_err(chart).to_string();
             assert!(error.contains("a.yaml:3:") && error.contains(words), "{error}");
             assert!(parse(&source).is_ok(), "{chart}");
         }

@@ -7,21 +7,18 @@ use std::sync::Arc;
 use tidewire_store::files::{Files, OsFiles, replace};
 use tidewire_yaml::{Source, Unreadable};
 
-use super::{Board, Entry, MAX_BOARD_BYTES, parse};
+use super::{BoardError, MAX_BOARD_BYTES, NamedBoard, parse};
+use crate::api_error::ApiError;
 use crate::documents::Collection;
-use crate::response::ApiError;
 
 /// Further files in a folder are ignored.
 const MAX_BOARDS: usize = Collection::Boards.max_count();
 
 const EXTENSIONS: [&str; 2] = ["yaml", "yml"];
 
-/// The boards of a folder, by name.
-pub fn all(folder: &Path) -> Result<Vec<Entry>, ApiError> {
-    let entry = |path: &PathBuf| {
-        Entry::new(&path.file_stem().unwrap_or_default().to_string_lossy(), read(path))
-    };
-    Ok(paths(folder)?.iter().take(MAX_BOARDS).map(entry).collect())
+/// The boards of a folder. Each is named after its file.
+pub fn list(folder: &Path) -> Result<Vec<NamedBoard>, ApiError> {
+    Ok(paths(folder)?.iter().take(MAX_BOARDS).map(|path| read(path)).collect())
 }
 
 fn paths(folder: &Path) -> Result<Vec<PathBuf>, ApiError> {
@@ -29,34 +26,41 @@ fn paths(folder: &Path) -> Result<Vec<PathBuf>, ApiError> {
     let mut paths: Vec<PathBuf> = std::fs::read_dir(folder)
         .map_err(failed)?
         .filter_map(|entry| Some(entry.ok()?.path()))
-        .filter(|path| path.extension().is_some_and(|end| EXTENSIONS.iter().any(|it| end == *it)))
+        .filter(|path| has_board_extension(path))
         .collect();
     paths.sort();
     Ok(paths)
 }
 
-pub fn read(path: &Path) -> Result<Board, String> {
-    parse(&source(path)?)
+fn has_board_extension(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| EXTENSIONS.iter().any(|known| extension == *known))
 }
 
-pub fn source(path: &Path) -> Result<Arc<Source>, String> {
+fn read(path: &Path) -> NamedBoard {
+    let name = path.file_stem().unwrap_or_default().to_string_lossy();
+    NamedBoard::new(&name, source(path).and_then(|source| parse(&source)))
+}
+
+pub fn source(path: &Path) -> Result<Arc<Source>, BoardError> {
     if path.metadata().is_ok_and(|file| file.len() > MAX_BOARD_BYTES as u64) {
-        return Err(format!("{} is too large for a board", path.display()));
+        return Err(BoardError::TooLarge(path.to_owned()));
     }
     match Source::read(path) {
         Ok(source) => Ok(source),
-        Err(Unreadable::System(error)) => Err(format!("{}: {error}", path.display())),
-        Err(Unreadable::Text(problem)) => Err(problem.to_string()),
+        Err(Unreadable::System(source)) => {
+            Err(BoardError::Unreadable { path: path.to_owned(), source })
+        }
+        Err(Unreadable::Text(problem)) => Err(BoardError::Invalid(vec![*problem])),
     }
 }
 
-/// The existing files of a board.
+/// The existing files of a board. It may have one for each extension.
 pub fn files(folder: &Path, name: &str) -> Vec<PathBuf> {
-    let all = EXTENSIONS.iter().map(|end| folder.join(format!("{name}.{end}")));
-    all.filter(|path| path.symlink_metadata().is_ok()).collect()
+    let paths = EXTENSIONS.iter().map(|extension| folder.join(format!("{name}.{extension}")));
+    paths.filter(|path| path.symlink_metadata().is_ok()).collect()
 }
 
-/// Creates or replaces a board atomically. Callers take turns.
+/// Creates or replaces a board atomically. The caller must keep other changes out meanwhile.
 pub fn save(folder: &Path, name: &str, text: &str) -> Result<(), ApiError> {
     let path = match files(folder, name).into_iter().next() {
         Some(path) => path,
@@ -68,12 +72,12 @@ pub fn save(folder: &Path, name: &str, text: &str) -> Result<(), ApiError> {
 
 /// Returns whether the board existed.
 pub fn delete(folder: &Path, name: &str) -> Result<bool, ApiError> {
-    let all = files(folder, name);
-    for path in &all {
+    let paths = files(folder, name);
+    for path in &paths {
         let removed = std::fs::remove_file(path).and_then(|()| OsFiles.sync_dir(folder));
         removed.map_err(|error| cannot_change(path, &error))?;
     }
-    Ok(!all.is_empty())
+    Ok(!paths.is_empty())
 }
 
 fn cannot_change(path: &Path, error: &io::Error) -> ApiError {

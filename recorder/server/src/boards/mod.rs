@@ -1,4 +1,5 @@
-//! Boards: groups of panels for the dashboard. Each is a small YAML text, written by hand or saved from the dashboard.
+//! Boards: groups of panels for the dashboard. Each is a small YAML text, written by hand or saved
+//! from the dashboard.
 //!
 //! ```yaml
 //! title: Pumps
@@ -9,7 +10,9 @@
 //!     - {table: temperature, fields: celsius}
 //! ```
 //!
-//! `parse` and `panel` read that text. It is kept in a [`folder`] of files, or [in the recording](SavedBoards).
+//! A *panel* is one item of `charts`. The types here are the parsed form, which the dashboard gets
+//! as JSON. `parse` and `panel` read the text, which is kept in a [`folder`] of files, or [in the
+//! recording](SavedBoards).
 
 mod axes;
 mod check;
@@ -20,12 +23,15 @@ mod saved;
 mod values;
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
+use tidewire_yaml::Problem;
 
 use panel::Panel;
+
 pub use parse::parse;
 pub use saved::SavedBoards;
 
@@ -36,15 +42,31 @@ pub const MAX_BOARD_BYTES: usize = 256 << 10;
 /// # Errors
 /// The file cannot be read, or all its errors, each with its position and a remedy.
 pub fn check_board(path: &Path) -> Result<usize, String> {
-    check::check(&folder::source(path)?)
+    folder::source(path).and_then(|source| check::check(&source)).map_err(|error| error.to_string())
+}
+
+/// Why a file or text is no board.
+#[derive(Debug, thiserror::Error)]
+pub enum BoardError {
+    #[error("{} is too large for a board", .0.display())]
+    TooLarge(PathBuf),
+    #[error("{}: {source}", path.display())]
+    Unreadable { path: PathBuf, source: io::Error },
+    #[error("{}", describe(.0))]
+    Invalid(Vec<Problem>),
+}
+
+fn describe(problems: &[Problem]) -> String {
+    problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("\n\n")
 }
 
 /// The contents of a board file.
 #[derive(Debug, PartialEq)]
 pub struct Board {
     title: String,
-    time: Time,
+    time: BoardTime,
     compare: Option<Comparison>,
+    /// The time zone in which the dashboard shows times.
     zone: Option<String>,
     variables: Vec<Variable>,
     panels: Vec<Panel>,
@@ -52,10 +74,10 @@ pub struct Board {
 
 impl Board {
     /// Maps ROS 2 topic names to their names in the recording.
-    pub fn resolve(&mut self, has_topic: impl Fn(&str) -> bool) {
+    pub fn resolve_ros_names(&mut self, has_topic: impl Fn(&str) -> bool) {
         let series = self.panels.iter_mut().flat_map(|panel| &mut panel.series);
-        let variables = self.variables.iter_mut().map(|it| &mut it.table);
-        for table in series.map(|it| &mut it.pick.table).chain(variables) {
+        let variables = self.variables.iter_mut().map(|variable| &mut variable.table);
+        for table in series.map(|series| &mut series.selection.table).chain(variables) {
             if let Some(topic) = tidewire_qos::names::dds_topic(table)
                 && has_topic(&topic)
                 && !has_topic(table)
@@ -65,45 +87,51 @@ impl Board {
         }
     }
 
-    /// Removes the tables that a caller may not read, and SQL, which may name them. Returns whether any panel is left.
-    pub fn narrow(&mut self, may_read: impl Fn(&str) -> bool) -> bool {
+    /// Removes the tables that a caller may not read, and SQL, which may name them. Returns whether
+    /// any panel is left.
+    pub fn retain_readable(&mut self, may_read: impl Fn(&str) -> bool) -> bool {
         self.variables.retain(|variable| may_read(&variable.table));
         self.panels.retain_mut(|panel| {
-            panel.series.retain(|series| may_read(&series.pick.table));
+            panel.series.retain(|series| may_read(&series.selection.table));
+
+            // A panel with SQL has no series, so this removes it too.
             panel.series.len() >= panel.kind.min_series()
         });
         !self.panels.is_empty()
     }
 
     /// The fields of each panel that has some.
-    fn charts(&self) -> Vec<Vec<&Pick>> {
-        let charts = self.panels.iter().filter(|it| it.kind.has_fields() && it.sql.is_none());
-        charts.map(|panel| panel.series.iter().map(|it| &it.pick).collect()).collect()
+    fn charts(&self) -> Vec<Vec<&FieldSelection>> {
+        let charts =
+            self.panels.iter().filter(|panel| panel.kind.has_fields() && panel.sql.is_none());
+        charts.map(|panel| panel.series.iter().map(|series| &series.selection).collect()).collect()
     }
 }
 
+/// This is not derived, because the JSON also has `charts`, which is computed from the panels.
 impl Serialize for Board {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let optional = usize::from(self.zone.is_some()) + usize::from(self.compare.is_some());
-        let mut all = serializer.serialize_struct("Board", 5 + optional)?;
-        all.serialize_field("title", &self.title)?;
-        all.serialize_field("time", &self.time)?;
-        all.serialize_field("charts", &self.charts())?;
+        let mut object = serializer.serialize_struct("Board", 5 + optional)?;
+        object.serialize_field("title", &self.title)?;
+        object.serialize_field("time", &self.time)?;
+        object.serialize_field("charts", &self.charts())?;
         if let Some(compare) = &self.compare {
-            all.serialize_field("compare", compare)?;
+            object.serialize_field("compare", compare)?;
         }
         if let Some(zone) = &self.zone {
-            all.serialize_field("zone", zone)?;
+            object.serialize_field("zone", zone)?;
         }
-        all.serialize_field("variables", &self.variables)?;
-        all.serialize_field("panels", &self.panels)?;
-        all.end()
+        object.serialize_field("variables", &self.variables)?;
+        object.serialize_field("panels", &self.panels)?;
+        object.end()
     }
 }
 
+/// The time range that the board shows.
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(untagged)]
-enum Time {
+enum BoardTime {
     /// Seconds up to now.
     Last(f64),
     /// Microseconds since the Unix epoch.
@@ -122,7 +150,7 @@ enum Comparison {
 
 /// A field of all series with these tags.
 #[derive(Debug, PartialEq, Serialize)]
-struct Pick {
+struct FieldSelection {
     table: String,
     field: String,
     tags: BTreeMap<String, String>,
@@ -141,7 +169,7 @@ struct Variable {
 
 /// A board with its name.
 #[derive(Debug, Serialize)]
-pub struct Entry {
+pub struct NamedBoard {
     pub name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub board: Option<Board>,
@@ -150,9 +178,9 @@ pub struct Entry {
     pub error: Option<String>,
 }
 
-impl Entry {
-    pub fn new(name: &str, board: Result<Board, String>) -> Self {
-        let error = board.as_ref().err().cloned();
+impl NamedBoard {
+    pub fn new(name: &str, board: Result<Board, BoardError>) -> Self {
+        let error = board.as_ref().err().map(BoardError::to_string);
         Self { name: name.to_owned(), board: board.ok(), error }
     }
 }

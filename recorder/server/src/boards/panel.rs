@@ -1,4 +1,7 @@
-//! One item of a board's `charts`.
+//! Parses a panel: one item of a board's `charts`, which the messages call a chart.
+//!
+//! A panel shows the result of `sql`, or some *series*, each of which is one field of a table. Each
+//! function adds what is wrong to `problems` and goes on, so that the user sees all errors at once.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -7,9 +10,9 @@ use std::rc::Rc;
 use serde::Serialize;
 use tidewire_yaml::{Fields, Node, Problems, Value};
 
-use super::Pick;
+use super::FieldSelection;
 use super::axes::{self, Axes};
-use super::values::{number, text, word};
+use super::values::{number, one_of, text};
 
 const PANEL_KEYS: [&str; 8] =
     ["type", "title", "grid", "rank", "thresholds", "axes", "sql", "series"];
@@ -29,44 +32,47 @@ const TYPES: [&str; 10] = [
     "image",
 ];
 
-const COLUMNS: u32 = 12;
+/// The dashboard lays panels out on a grid of this width. Heights and positions count its rows.
+const GRID_COLUMNS: u32 = 12;
 const MAX_HEIGHT: u32 = 24;
 const MAX_ROW: u32 = 10_000;
 
 #[derive(Debug, Default, PartialEq, Serialize)]
 pub struct Panel {
     #[serde(rename = "type")]
-    pub kind: Kind,
+    pub kind: PanelType,
     #[serde(skip_serializing_if = "Option::is_none")]
     title: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     grid: Option<Grid>,
+    /// Which series to draw if there are too many.
     #[serde(skip_serializing_if = "Option::is_none")]
     rank: Option<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     thresholds: Vec<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     axes: Option<Axes>,
+    /// The unit of the series that name none of their own.
     #[serde(skip_serializing_if = "Option::is_none")]
     unit: Option<String>,
-    /// In place of series.
+    /// The panel shows the result of this query in place of series.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sql: Option<String>,
-    pub(super) series: Vec<Series>,
+    pub(super) series: Vec<PanelSeries>,
 }
 
 /// One of [`TYPES`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Kind(&'static str);
+pub struct PanelType(&'static str);
 
-impl Default for Kind {
+impl Default for PanelType {
     fn default() -> Self {
         Self(TYPES[0])
     }
 }
 
-impl Kind {
-    /// The others show whole samples.
+impl PanelType {
+    /// Whether such a panel shows single fields, and not whole samples.
     pub fn has_fields(self) -> bool {
         !matches!(self.0, "sample" | "image")
     }
@@ -76,7 +82,7 @@ impl Kind {
     }
 }
 
-/// In columns and rows. Without `x` and `y` the page finds a place.
+/// A panel's position and size, in columns and rows. Without `x` and `y` the page finds a place.
 #[derive(Debug, PartialEq, Serialize)]
 struct Grid {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -88,9 +94,9 @@ struct Grid {
 }
 
 #[derive(Debug, PartialEq, Serialize)]
-pub(super) struct Series {
+pub(super) struct PanelSeries {
     #[serde(flatten)]
-    pub(super) pick: Pick,
+    pub(super) selection: FieldSelection,
     #[serde(skip_serializing_if = "Option::is_none")]
     axis: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -98,15 +104,22 @@ pub(super) struct Series {
 }
 
 impl Panel {
-    /// From a list of series, or from a map with the keys of a panel and perhaps those of one series.
+    /// Parses a list of series, or a map with the keys of a panel and perhaps those of one series.
     pub fn parse(node: &Rc<Node>, problems: &mut Problems) -> Option<Self> {
         let mut panel = match node.value {
-            Value::Map(_) => Self::of_map(node, problems)?,
-            _ => Self { series: list(node, Kind::default(), problems), ..Self::default() },
+            Value::Map(_) => Self::parse_map(node, problems)?,
+            _ => Self {
+                series: parse_series_list(node, PanelType::default(), problems),
+                ..Self::default()
+            },
         };
         for series in &mut panel.series {
-            series.unit = series.unit.take().or_else(|| panel.unit.clone());
+            if series.unit.is_none() {
+                series.unit.clone_from(&panel.unit);
+            }
         }
+
+        // After another error, series may be missing only because of that one.
         if panel.sql.is_none() && problems.is_empty() {
             if panel.series.is_empty() {
                 problems.add(&node.span, "the chart is empty", EXAMPLE);
@@ -117,16 +130,16 @@ impl Panel {
         Some(panel)
     }
 
-    fn of_map(node: &Node, problems: &mut Problems) -> Option<Self> {
+    fn parse_map(node: &Node, problems: &mut Problems) -> Option<Self> {
         let fields = problems.fields(node, "a chart", &[&SERIES_KEYS[..], &PANEL_KEYS].concat())?;
-        let kind = fields.get("type").and_then(|node| word(node, "type", &TYPES, problems));
+        let kind = fields.get("type").and_then(|node| one_of(node, "type", &TYPES, problems));
         let ranks = ["unusual", "highest", "lowest"];
         let thresholds = fields.get("thresholds").map(|node| node.list()).unwrap_or_default();
         let mut panel = Self {
-            kind: kind.map(Kind).unwrap_or_default(),
+            kind: kind.map(PanelType).unwrap_or_default(),
             title: fields.get("title").and_then(|node| text(node, "a title", problems)),
-            grid: fields.get("grid").and_then(|node| grid(node, problems)),
-            rank: fields.get("rank").and_then(|node| word(node, "rank", &ranks, problems)),
+            grid: fields.get("grid").and_then(|node| parse_grid(node, problems)),
+            rank: fields.get("rank").and_then(|node| one_of(node, "rank", &ranks, problems)),
             thresholds: thresholds
                 .iter()
                 .filter_map(|node| number(node, "a threshold", problems))
@@ -135,92 +148,137 @@ impl Panel {
             ..Self::default()
         };
         panel.axes = fields.get("axes").and_then(|node| axes::parse(node, panel.kind.0, problems));
-        let is_inline = SERIES_KEYS.iter().any(|key| *key != "unit" && fields.get(key).is_some());
-        let listed = fields.get("series").filter(|node| !node.list().is_empty());
-        match (fields.get("sql"), listed, is_inline) {
-            (Some(node), None, false) => {
-                panel.sql = text(node, "`sql`", problems);
-                if !panel.kind.has_fields() {
-                    let what = format!("a chart of type {} needs a table", panel.kind.0);
-                    problems.add(&node.span, what, "write `table: NAME` in place of `sql`");
-                } else if panel.sql.as_ref().is_some_and(|sql| sql.trim().is_empty()) {
-                    problems.add(&node.span, "`sql` is empty", "write a SELECT statement");
-                }
+        panel.parse_data(&fields, problems);
+        Some(panel)
+    }
+
+    /// Parses what the panel shows: `sql`, a list `series`, or the keys of a series in the panel
+    /// itself.
+    fn parse_data(&mut self, fields: &Fields, problems: &mut Problems) {
+        // `unit` is also a key of the panel as a whole.
+        let has_inline_series =
+            SERIES_KEYS.iter().any(|key| *key != "unit" && fields.get(key).is_some());
+        let series_list = fields.get("series").filter(|node| !node.list().is_empty());
+        match (fields.get("sql"), series_list) {
+            (Some(sql), None) if !has_inline_series => self.parse_sql(sql, problems),
+            (None, Some(list)) if !has_inline_series => {
+                self.series = parse_series_list(list, self.kind, problems);
             }
-            (None, Some(node), false) => panel.series = list(node, panel.kind, problems),
-            (None, None, _) => panel.series = series(&fields, panel.kind, problems),
+            (None, None) => self.series = parse_series(fields, self.kind, problems),
             _ => problems.add(
                 &fields.span,
                 "a chart has only one of `sql`, `series`, or a table with its fields",
                 "leave out the others",
             ),
         }
-        Some(panel)
+    }
+
+    fn parse_sql(&mut self, node: &Node, problems: &mut Problems) {
+        self.sql = text(node, "`sql`", problems);
+        if !self.kind.has_fields() {
+            let what = format!("a chart of type {} needs a table", self.kind.0);
+            problems.add(&node.span, what, "write `table: NAME` in place of `sql`");
+        } else if self.sql.as_ref().is_some_and(|sql| sql.trim().is_empty()) {
+            problems.add(&node.span, "`sql` is empty", "write a SELECT statement");
+        }
     }
 }
 
-fn list(node: &Rc<Node>, kind: Kind, problems: &mut Problems) -> Vec<Series> {
-    let item = |node: &Rc<Node>| {
-        let fields = problems.fields(node, "a chart", &SERIES_KEYS)?;
-        Some(series(&fields, kind, problems))
-    };
-    node.list().iter().filter_map(item).flatten().collect()
+fn parse_series_list(
+    node: &Rc<Node>,
+    kind: PanelType,
+    problems: &mut Problems,
+) -> Vec<PanelSeries> {
+    let mut series = Vec::new();
+    for item in node.list() {
+        if let Some(fields) = problems.fields(&item, "a chart", &SERIES_KEYS) {
+            series.extend(parse_series(&fields, kind, problems));
+        }
+    }
+    series
 }
 
-/// One for each field.
-fn series(fields: &Fields, kind: Kind, problems: &mut Problems) -> Vec<Series> {
-    let names = fields.get("fields");
-    let Some(table) = fields.get("table").filter(|_| names.is_some() || !kind.has_fields()) else {
-        let (what, remedy) = match kind.has_fields() {
-            true => ("a chart needs a table and its fields", EXAMPLE),
-            false => ("a chart needs a table", "write `table: NAME`"),
-        };
-        problems.add(&fields.span, what, remedy);
+/// Parses a map with the [`SERIES_KEYS`]. It gives one series for each name in its `fields`.
+fn parse_series(map: &Fields, kind: PanelType, problems: &mut Problems) -> Vec<PanelSeries> {
+    if kind.has_fields() && (map.get("table").is_none() || map.get("fields").is_none()) {
+        problems.add(&map.span, "a chart needs a table and its fields", EXAMPLE);
+        return Vec::new();
+    }
+    let Some(table) = map.get("table") else {
+        problems.add(&map.span, "a chart needs a table", "write `table: NAME`");
         return Vec::new();
     };
+
     let table = text(table, "a table", problems).unwrap_or_default();
-    let tags = fields.get("tags").and_then(|node| problems.map(node, "`tags`"));
-    let tags = tags.iter().flat_map(|tags| &tags.entries);
-    let tags: BTreeMap<String, String> = tags
-        .filter_map(|(key, node)| Some((key.text.clone(), text(node, "a tag", problems)?)))
-        .collect();
-    let axis = fields.get("axis").and_then(|node| word(node, "axis", &["left", "right"], problems));
-    let unit = fields.get("unit").and_then(|node| text(node, "a unit", problems));
-    let nodes = names.map(|node| node.list()).unwrap_or_default();
-    let mut names: Vec<String> =
-        nodes.iter().filter_map(|node| text(node, "a field", problems)).collect();
-    if !kind.has_fields() {
-        if names.iter().any(|name| !name.is_empty()) {
-            let what = format!("a chart of type {} shows a whole sample", kind.0);
-            problems.add(&fields.span, what, "leave out `fields`");
-        }
-        names = vec![String::new()];
-    }
-    let pick = |field| Pick { table: table.clone(), field, tags: tags.clone() };
-    names.into_iter().map(|name| Series { pick: pick(name), axis, unit: unit.clone() }).collect()
+    let tags = map.get("tags").map(|node| parse_tags(node, problems)).unwrap_or_default();
+    let axis = map.get("axis").and_then(|node| one_of(node, "axis", &["left", "right"], problems));
+    let unit = map.get("unit").and_then(|node| text(node, "a unit", problems));
+    let series = parse_field_names(map, kind, problems).into_iter().map(|field| PanelSeries {
+        selection: FieldSelection { table: table.clone(), field, tags: tags.clone() },
+        axis,
+        unit: unit.clone(),
+    });
+    series.collect()
 }
 
-fn grid(node: &Node, problems: &mut Problems) -> Option<Grid> {
+fn parse_tags(node: &Node, problems: &mut Problems) -> BTreeMap<String, String> {
+    let mut tags = BTreeMap::new();
+    let Some(map) = problems.map(node, "`tags`") else { return tags };
+    for (key, node) in &map.entries {
+        if let Some(value) = text(node, "a tag", problems) {
+            tags.insert(key.text.clone(), value);
+        }
+    }
+    tags
+}
+
+/// A panel that shows whole samples gets one empty name, so that it still has a series for its
+/// table.
+fn parse_field_names(map: &Fields, kind: PanelType, problems: &mut Problems) -> Vec<String> {
+    let nodes = map.get("fields").map(|node| node.list()).unwrap_or_default();
+    let names: Vec<String> =
+        nodes.iter().filter_map(|node| text(node, "a field", problems)).collect();
+    if kind.has_fields() {
+        return names;
+    }
+
+    if names.iter().any(|name| !name.is_empty()) {
+        let what = format!("a chart of type {} shows a whole sample", kind.0);
+        problems.add(&map.span, what, "leave out `fields`");
+    }
+    vec![String::new()]
+}
+
+fn parse_grid(node: &Node, problems: &mut Problems) -> Option<Grid> {
     let fields = problems.fields(node, "`grid`", &["x", "y", "w", "h"])?;
     if fields.get("w").is_none() || fields.get("h").is_none() {
         problems.add(&fields.span, "`grid` needs `w` and `h`", "write `{w: 6, h: 4}`");
     }
-    let mut integer = |key: &str, range: RangeInclusive<u32>| {
-        let node = fields.get(key)?;
-        let text = text(node, &format!("`{key}`"), problems)?;
-        let value = text.parse().ok().filter(|value| range.contains(value));
-        if value.is_none() {
-            let remedy = format!("write an integer from {} to {}", range.start(), range.end());
-            problems.add(&node.span, format!("`{key}` cannot be `{text}`"), remedy);
-        }
-        value
-    };
-    let (x, y) = (integer("x", 0..=COLUMNS - 1), integer("y", 0..=MAX_ROW));
-    let (w, h) = (integer("w", 1..=COLUMNS), integer("h", 1..=MAX_HEIGHT));
+
+    let x = parse_integer(&fields, "x", 0..=GRID_COLUMNS - 1, problems);
+    let y = parse_integer(&fields, "y", 0..=MAX_ROW, problems);
+    let w = parse_integer(&fields, "w", 1..=GRID_COLUMNS, problems);
+    let h = parse_integer(&fields, "h", 1..=MAX_HEIGHT, problems);
     let grid = Grid { x, y, w: w?, h: h? };
-    if x.unwrap_or(0) + grid.w > COLUMNS {
-        let what = format!("the chart reaches beyond the {COLUMNS} columns");
+    if x.unwrap_or(0) + grid.w > GRID_COLUMNS {
+        let what = format!("the chart reaches beyond the {GRID_COLUMNS} columns");
         problems.add(&fields.span, what, "reduce `x` or `w`");
     }
     Some(grid)
+}
+
+fn parse_integer(
+    fields: &Fields,
+    key: &str,
+    range: RangeInclusive<u32>,
+    problems: &mut Problems,
+) -> Option<u32> {
+    let node = fields.get(key)?;
+    let text = text(node, &format!("`{key}`"), problems)?;
+    let value = text.parse().ok().filter(|value| range.contains(value));
+    if value.is_none() {
+        let remedy = format!("write an integer from {} to {}", range.start(), range.end());
+        problems.add(&node.span, format!("`{key}` cannot be `{text}`"), remedy);
+    }
+    value
 }

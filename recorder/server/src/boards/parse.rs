@@ -1,4 +1,8 @@
-//! Parses the text of a board.
+//! Parses the YAML of a dashboard board: its title, time range and variables. `panel` parses the
+//! items of `charts`.
+//!
+//! Each function adds what is wrong to `problems` and goes on, so that the user sees all errors at
+//! once. A board with any problem is discarded.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -7,36 +11,35 @@ use jiff::Timestamp;
 use tidewire_yaml::{Content, Fields, Node, Problems, Source, read};
 
 use super::panel::Panel;
-use super::values::text;
-use super::{Board, Comparison, Time, Variable};
+use super::values::{is_variable_name, text};
+use super::{Board, BoardError, BoardTime, Comparison, Variable};
+
+/// A board that names no time range shows the last five minutes.
+const DEFAULT_TIME: BoardTime = BoardTime::Last(300.0);
 
 /// Parses a board.
 ///
 /// # Errors
 /// All errors, each with its position and a remedy.
-pub fn parse(source: &Arc<Source>) -> Result<Board, String> {
+pub fn parse(source: &Arc<Source>) -> Result<Board, BoardError> {
     let root = read(source, Content::Settings("write `charts:` with one chart in it"))
-        .map_err(describe)?;
+        .map_err(BoardError::Invalid)?;
     let mut problems = Problems::default();
-    let board = board(&root, &mut problems);
+    let board = parse_board(&root, &mut problems);
     match board {
         Some(board) if problems.is_empty() => Ok(board),
-        _ => Err(describe(problems.into_vec())),
+        _ => Err(BoardError::Invalid(problems.into_vec())),
     }
 }
 
-pub fn describe(problems: Vec<tidewire_yaml::Problem>) -> String {
-    problems.into_iter().map(|it| it.to_string()).collect::<Vec<_>>().join("\n\n")
-}
-
-fn board(root: &Node, problems: &mut Problems) -> Option<Board> {
+fn parse_board(root: &Node, problems: &mut Problems) -> Option<Board> {
     let keys = ["title", "last", "from", "to", "compare", "zone", "variables", "charts"];
     let fields = problems.fields(root, "a board", &keys)?;
     let title = fields.get("title").and_then(|node| text(node, "a title", problems));
-    let time = time(&fields, problems);
-    let compare = fields.get("compare").and_then(|node| comparison(node, problems));
-    let zone = fields.get("zone").and_then(|node| zone(node, problems));
-    let variables = fields.get("variables").map(|node| variables(node, problems));
+    let time = parse_time(&fields, problems).unwrap_or(DEFAULT_TIME);
+    let compare = fields.get("compare").and_then(|node| parse_comparison(node, problems));
+    let zone = fields.get("zone").and_then(|node| parse_zone(node, problems));
+    let variables = fields.get("variables").map(|node| parse_variables(node, problems));
     let panels = match fields.get("charts") {
         Some(node) => node.list().iter().filter_map(|node| Panel::parse(node, problems)).collect(),
         None => {
@@ -44,66 +47,76 @@ fn board(root: &Node, problems: &mut Problems) -> Option<Board> {
             Vec::new()
         }
     };
-    let (title, variables) = (title.unwrap_or_default(), variables.unwrap_or_default());
-    Some(Board { title, time, compare, zone, variables, panels })
+    Some(Board {
+        title: title.unwrap_or_default(),
+        time,
+        compare,
+        zone,
+        variables: variables.unwrap_or_default(),
+        panels,
+    })
 }
 
-fn time(fields: &Fields, problems: &mut Problems) -> Time {
-    let usual = Time::Last(300.0);
+/// Parses `last`, or `from` and `to`. Returns `None` if they are missing or invalid.
+fn parse_time(fields: &Fields, problems: &mut Problems) -> Option<BoardTime> {
     if let Some(node) = fields.get("last") {
         if let Some((key, _)) = fields.entry("from").or(fields.entry("to")) {
-            problems.add(
-                &key.span,
-                "`last` reaches up to now",
-                "leave out `last`, or `from` and `to`",
-            );
+            let remedy = "leave out `last`, or `from` and `to`";
+            problems.add(&key.span, "`last` reaches up to now", remedy);
         }
-        let last = text(node, "`last`", problems)
-            .and_then(|last| problems.duration(&last, &node.span, "`last`"));
-        return last.map_or(usual, |last| Time::Last(last.as_secs_f64()));
+        let written = text(node, "`last`", problems)?;
+        let duration = problems.duration(&written, &node.span, "`last`")?;
+        return Some(BoardTime::Last(duration.as_secs_f64()));
     }
-    let (from, to) = match (fields.entry("from"), fields.entry("to")) {
-        (Some((_, from)), Some((_, to))) => (from, to),
-        (None, None) => return usual,
+
+    match (fields.entry("from"), fields.entry("to")) {
+        (Some((_, from)), Some((_, to))) => parse_range(from, to, problems),
+        (None, None) => None,
         (Some((key, _)), None) | (None, Some((key, _))) => {
             let what = "a range has a beginning and an end";
             problems.add(&key.span, what, "write both `from` and `to`");
-            return usual;
+            None
         }
-    };
-    let mut at = |node: &Node| {
-        let date = text(node, "a date", problems)?;
-        let time = date.parse::<Timestamp>().ok();
-        if time.is_none() {
-            let remedy = "write it like 2026-05-01T12:00:00Z";
-            problems.add(&node.span, format!("`{date}` is not a date with a zone"), remedy);
-        }
-        Some(time?.as_microsecond())
-    };
-    match (at(from), at(to)) {
-        (Some(from), Some(to)) if from < to => Time::Range { from, to },
-        (Some(_), Some(_)) => {
-            problems.add(&to.span, "`to` is not after `from`", "change one of them");
-            usual
-        }
-        _ => usual,
     }
 }
 
-fn comparison(node: &Node, problems: &mut Problems) -> Option<Comparison> {
+fn parse_range(from_node: &Node, to_node: &Node, problems: &mut Problems) -> Option<BoardTime> {
+    let from = parse_date(from_node, problems);
+    let to = parse_date(to_node, problems);
+    let (from, to) = from.zip(to)?;
+    if from >= to {
+        problems.add(&to_node.span, "`to` is not after `from`", "change one of them");
+        return None;
+    }
+    Some(BoardTime::Range { from, to })
+}
+
+/// Returns µs since the Unix epoch.
+fn parse_date(node: &Node, problems: &mut Problems) -> Option<i64> {
+    let date = text(node, "a date", problems)?;
+    let Ok(time) = date.parse::<Timestamp>() else {
+        let remedy = "write it like 2026-05-01T12:00:00Z";
+        problems.add(&node.span, format!("`{date}` is not a date with a zone"), remedy);
+        return None;
+    };
+    Some(time.as_microsecond())
+}
+
+fn parse_comparison(node: &Node, problems: &mut Problems) -> Option<Comparison> {
     let written = text(node, "`compare`", problems)?;
     if written == "previous" {
         return Some(Comparison::Previous);
     }
     let shift = tidewire_text::duration::parse_duration(&written).filter(|shift| !shift.is_zero());
-    if shift.is_none() {
+    let Some(shift) = shift else {
         let remedy = "write `previous`, or how much earlier: 8h, 1d, 1w";
         problems.add(&node.span, format!("`compare` cannot be `{written}`"), remedy);
-    }
-    Some(Comparison::SecondsEarlier(shift?.as_secs_f64()))
+        return None;
+    };
+    Some(Comparison::SecondsEarlier(shift.as_secs_f64()))
 }
 
-fn zone(node: &Node, problems: &mut Problems) -> Option<String> {
+fn parse_zone(node: &Node, problems: &mut Problems) -> Option<String> {
     let name = text(node, "`zone`", problems)?;
     // The browser applies the zone, and may know it although this host knows none.
     let zones = jiff::tz::db();
@@ -114,22 +127,22 @@ fn zone(node: &Node, problems: &mut Problems) -> Option<String> {
     Some(name)
 }
 
-fn variables(node: &Rc<Node>, problems: &mut Problems) -> Vec<Variable> {
-    let mut all: Vec<Variable> = Vec::new();
+fn parse_variables(node: &Rc<Node>, problems: &mut Problems) -> Vec<Variable> {
+    let mut variables: Vec<Variable> = Vec::new();
     for node in node.list() {
-        let Some(variable) = variable(&node, problems) else { continue };
-        if all.iter().any(|other| other.name == variable.name) {
+        let Some(variable) = parse_variable(&node, problems) else { continue };
+        if variables.iter().any(|other| other.name == variable.name) {
             let what = format!("two variables are called `{}`", variable.name);
             problems.add(&node.span, what, "rename one of them");
         }
-        all.push(variable);
+        variables.push(variable);
     }
-    all
+    variables
 }
 
-fn variable(node: &Node, problems: &mut Problems) -> Option<Variable> {
+fn parse_variable(node: &Node, problems: &mut Problems) -> Option<Variable> {
     let fields = problems.fields(node, "a variable", &["name", "table", "tag", "value"])?;
-    let [Some(name), Some(table), Some(tag)] = ["name", "table", "tag"].map(|it| fields.get(it))
+    let [Some(name), Some(table), Some(tag)] = ["name", "table", "tag"].map(|key| fields.get(key))
     else {
         let remedy = "write `{name: pump, table: vibration, tag: point}`";
         problems.add(&fields.span, "a variable needs a name, a table and a tag", remedy);
@@ -141,7 +154,7 @@ fn variable(node: &Node, problems: &mut Problems) -> Option<Variable> {
         tag: text(tag, "a tag", problems)?,
         value: fields.get("value").and_then(|node| text(node, "a value", problems)),
     };
-    if variable.name.is_empty() || !variable.name.chars().all(|c| c.is_alphanumeric() || c == '_') {
+    if !is_variable_name(&variable.name) {
         let what = format!("`{}` cannot follow a `$`", variable.name);
         problems.add(&name.span, what, "use letters, digits and `_`");
     }
@@ -155,7 +168,9 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<serde_json::Value, String> {
-        super::parse(&Source::new("pumps.yaml", text)).map(|board| json!(board))
+        super::parse(&Source::new("pumps.yaml", text))
+            .map(|board| json!(board))
+            .map_err(|error| error.to_string())
     }
 
     #[test]

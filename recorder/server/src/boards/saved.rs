@@ -1,19 +1,22 @@
-//! The boards among a recording's [documents](crate::documents).
+//! The boards that are saved in a recording, as one collection of its
+//! [documents](crate::documents).
+//!
+//! This is also the public handle through which the recorders of a cluster exchange all documents.
 
 use std::path::Path;
 
 use tidewire_yaml::Source;
 
-use super::{Entry, parse};
+use super::{NamedBoard, parse};
+use crate::api_error::ApiError;
 use crate::documents::{Collection, Documents};
-use crate::response::ApiError;
 
 /// The boards of a recording.
 #[derive(Clone, Debug)]
 pub struct SavedBoards(Documents);
 
 impl SavedBoards {
-    /// Those of the recording in a folder.
+    /// The boards of the recording in a folder.
     pub fn of(dir: &Path) -> Self {
         Self(Documents::of(dir))
     }
@@ -23,7 +26,7 @@ impl SavedBoards {
     /// # Errors
     /// The file cannot be read.
     pub fn export(&self) -> Result<Vec<u8>, String> {
-        self.0.export()
+        self.0.export().map_err(|error| error.to_string())
     }
 
     /// Adds the changes of another recorder.
@@ -31,7 +34,7 @@ impl SavedBoards {
     /// # Errors
     /// The file cannot be changed, or the bytes are not an [export](Self::export).
     pub fn merge(&self, export: &[u8]) -> Result<(), String> {
-        self.0.merge(export)
+        self.0.merge(export).map_err(|error| error.to_string())
     }
 
     /// Adds or replaces a board. No other process may have the recording open for writing.
@@ -42,11 +45,13 @@ impl SavedBoards {
         self.save(name, yaml).map_err(|error| error.text().to_owned())
     }
 
-    pub(crate) fn all(&self) -> Result<Vec<Entry>, ApiError> {
-        let entry = |(name, text): (&String, &String)| {
-            Entry::new(name, parse(&Source::new(&format!("{name}.yaml"), text)))
-        };
-        Ok(self.0.all(Collection::Boards)?.iter().map(entry).collect())
+    pub(crate) fn list(&self) -> Result<Vec<NamedBoard>, ApiError> {
+        let mut boards = Vec::new();
+        for (name, text) in self.0.all(Collection::Boards)? {
+            let source = Source::new(&format!("{name}.yaml"), &text);
+            boards.push(NamedBoard::new(&name, parse(&source)));
+        }
+        Ok(boards)
     }
 
     pub(crate) fn has(&self, name: &str) -> Result<bool, ApiError> {

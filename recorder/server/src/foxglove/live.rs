@@ -1,4 +1,8 @@
-//! Live mode: sends samples as they reach the disk.
+//! Live mode of a Foxglove session: sends samples as they reach the disk.
+//!
+//! They come from the store's *feed* of commits. A *latched* topic, such as a map, may have been
+//! written long before the client subscribes, so its last samples are read from a snapshot of the
+//! recording.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -9,84 +13,132 @@ use tidewire_query::ClusterFeed;
 use tidewire_store::{FeedEvent, Store, TopicMeta};
 
 use super::protocol;
-use super::session::{Change, End, Session, open};
+use super::session::{Session, SessionEnd, SessionEvent, open_snapshot};
 
 /// How often the client's requests are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The newest latched sample that was sent from a snapshot, by topic and writer. The feed may still hold that sample and older ones.
+/// The newest latched sample that was sent from a snapshot, by topic and writer. The feed may still
+/// hold that sample and older ones.
 #[derive(Default)]
-struct Latched(BTreeMap<String, HashMap<Guid, SampleInfo>>);
+struct SentLatched(BTreeMap<String, HashMap<Guid, SampleInfo>>);
 
-impl Latched {
+impl SentLatched {
     fn extend(&mut self, sent: Vec<(String, SampleInfo)>) {
         for (topic, info) in sent {
             self.0.entry(topic).or_default().insert(info.writer, info);
         }
     }
 
-    /// Compares the time too, because a writer that reuses a GUID starts its sequence numbers again.
+    /// Whether the client has this sample or a newer one of its writer.
     fn covers(&self, topic: &str, info: &SampleInfo) -> bool {
-        self.0.get(topic).and_then(|writers| writers.get(&info.writer)).is_some_and(|sent| {
-            info.sequence <= sent.sequence && info.reception_time <= sent.reception_time
-        })
+        let Some(sent) = self.0.get(topic).and_then(|writers| writers.get(&info.writer)) else {
+            return false;
+        };
+        // The time counts too, because a writer that reuses a GUID starts its sequence numbers
+        // again.
+        info.sequence <= sent.sequence && info.reception_time <= sent.reception_time
     }
 }
 
-/// `others` are the topics of all groups, if there are several.
+/// `sharded_topics` are the topics of all replica groups, if the cluster has several.
 pub(super) fn run(
     store: &Arc<Store>,
-    others: &[Arc<TopicMeta>],
+    sharded_topics: &[Arc<TopicMeta>],
     session: &mut Session,
-) -> Result<(), End> {
+) -> Result<(), SessionEnd> {
     let feed = ClusterFeed::new(store);
     session.send(protocol::server_info(None))?;
-    session.advertise(others)?;
-    let mut unavailable = Vec::new();
-    let mut known = 0;
-    let mut latched = Latched::default();
+    session.advertise(sharded_topics)?;
+
+    let mut live = LiveSession {
+        store,
+        session,
+        feed,
+        known_topics: 0,
+        sent_latched: SentLatched::default(),
+        unavailable_groups: Vec::new(),
+    };
     loop {
-        // A topic is listed before its first sample, with its latest type.
-        let new = store.topics_from(known);
-        known += new.len();
-        let latest: BTreeMap<_, _> =
-            new.iter().filter(|it| session.shows(it)).map(|it| (&it.name, it)).collect();
-        session.advertise(latest.into_values())?;
-        while let Some(change) = session.receive(Duration::ZERO)? {
-            if let Change::Subscriptions(mut new) = change {
-                new.retain(|meta| meta.is_latched());
-                if !new.is_empty() {
-                    if store.shards().is_some() {
-                        let text =
-                            "earlier messages of latched topics come from this server's group only";
-                        session.send(protocol::warning(text))?;
-                    }
-                    latched.extend(session.deliver_latest(
-                        &open(store)?,
-                        &new,
-                        (i64::MAX, i64::MAX),
-                    )?);
-                }
+        live.advertise_new_topics()?;
+        live.handle_requests()?;
+        live.forward_next_commit()?;
+        live.warn_of_gaps()?;
+    }
+}
+
+struct LiveSession<'a> {
+    store: &'a Store,
+    session: &'a mut Session,
+    feed: ClusterFeed,
+    /// How many entries of the store's list of topics have been looked at.
+    known_topics: usize,
+    sent_latched: SentLatched,
+    /// The client has been warned of these groups.
+    unavailable_groups: Vec<String>,
+}
+
+impl LiveSession<'_> {
+    /// Advertises topics even before their first sample, each with its latest type.
+    fn advertise_new_topics(&mut self) -> Result<(), SessionEnd> {
+        let new_topics = self.store.topics_from(self.known_topics);
+        self.known_topics += new_topics.len();
+        let shown = new_topics.iter().filter(|meta| self.session.can_show(meta));
+        let latest_by_name: BTreeMap<_, _> = shown.map(|meta| (&meta.name, meta)).collect();
+        self.session.advertise(latest_by_name.into_values())
+    }
+
+    fn handle_requests(&mut self) -> Result<(), SessionEnd> {
+        while let Some(event) = self.session.receive(Duration::ZERO)? {
+            if let SessionEvent::Subscriptions(topics) = event {
+                self.send_latched(topics)?;
             }
         }
-        for news in feed.next(POLL_INTERVAL).iter().flat_map(|news| news.iter()) {
-            if let FeedEvent::Sample(meta, sample) = news {
-                session.advertise([meta])?;
-                if !latched.covers(&meta.name, &sample.info) {
-                    session.deliver(&meta.name, sample.info.reception_time, sample)?;
-                }
+        Ok(())
+    }
+
+    fn send_latched(&mut self, mut topics: Vec<Arc<TopicMeta>>) -> Result<(), SessionEnd> {
+        topics.retain(|meta| meta.is_latched());
+        if topics.is_empty() {
+            return Ok(());
+        }
+        if self.store.shards().is_some() {
+            self.session
+                .warn("earlier messages of latched topics come from this server's group only")?;
+        }
+
+        // The range is empty, since only latched samples are wanted, and those may lie before it.
+        let snapshot = open_snapshot(self.store)?;
+        let sent = self.session.deliver_latest(&snapshot, &topics, i64::MAX..i64::MAX)?;
+        self.sent_latched.extend(sent);
+        Ok(())
+    }
+
+    fn forward_next_commit(&mut self) -> Result<(), SessionEnd> {
+        let Some(commit) = self.feed.next(POLL_INTERVAL) else { return Ok(()) };
+        for event in commit.iter() {
+            let FeedEvent::Sample(meta, sample) = event else { continue };
+            self.session.advertise([meta])?;
+            if !self.sent_latched.covers(&meta.name, &sample.info) {
+                self.session.deliver(&meta.name, sample.info.reception_time, sample)?;
             }
         }
-        let before = std::mem::replace(&mut unavailable, feed.missing());
-        for group in unavailable.iter().filter(|group| !before.contains(group)) {
+        Ok(())
+    }
+
+    fn warn_of_gaps(&mut self) -> Result<(), SessionEnd> {
+        let unavailable = self.feed.missing();
+        for group in unavailable.iter().filter(|group| !self.unavailable_groups.contains(group)) {
             let text =
                 format!("group {group} of the cluster is unavailable: its messages are left out");
-            session.send(protocol::warning(&text))?;
+            self.session.warn(&text)?;
         }
-        if feed.take_lost() > 0 && !session.subscribed().is_empty() {
-            session
-                .send(protocol::warning("the connection is too slow: messages were left out"))?;
+        self.unavailable_groups = unavailable;
+
+        if self.feed.take_lost() > 0 && !self.session.subscribed().is_empty() {
+            self.session.warn("the connection is too slow: messages were left out")?;
         }
+        Ok(())
     }
 }
 
@@ -98,8 +150,8 @@ mod tests {
 
     use super::*;
     use crate::auth::Caller;
-    use crate::foxglove::protocol::{Request, Subscription};
-    use crate::foxglove::session::{self, Mode};
+    use crate::foxglove::protocol::{ClientRequest, Subscription};
+    use crate::foxglove::session::{self, SessionMode};
 
     #[test]
     fn a_latched_sample_in_both_snapshot_and_feed_is_sent_once() {
@@ -132,7 +184,7 @@ mod tests {
             let (outgoing, mut frames) = tokio::sync::mpsc::channel(1);
             let store = &store;
             scope.spawn(move || {
-                session::run(store, &[], Mode::Live, Caller::admin(), incoming, outgoing);
+                session::run(store, &[], SessionMode::Live, Caller::admin(), incoming, outgoing);
             });
             // The session has its feed once it sends the first frame, and blocks on the second.
             while frames.is_empty() {
@@ -141,7 +193,7 @@ mod tests {
             append(1);
             append(2);
             let subscriptions = vec![Subscription { id: 7, channel_id: 1 }];
-            requests.send(Request::Subscribe { subscriptions }).unwrap();
+            requests.send(ClientRequest::Subscribe { subscriptions }).unwrap();
             for op in ["serverInfo", "advertise"] {
                 assert!(frames.blocking_recv().unwrap().to_text().unwrap().contains(op));
             }

@@ -1,4 +1,8 @@
-//! Playback mode: plays a recording at the speed and from the time that the client requests.
+//! Playback mode of a Foxglove session: plays a snapshot of the recording at the speed and from the
+//! time that the client requests.
+//!
+//! Each step moves the position by the real time that has passed, times the speed, and sends the
+//! samples up to there. Times are in ns since the Unix epoch.
 
 use std::iter::Peekable;
 use std::sync::Arc;
@@ -6,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use tidewire_store::{Merged, Store, StoreReader, TopicMeta};
 
-use super::protocol::{self, Control, Status};
-use super::session::{Change, End, Session, open};
+use super::protocol::{self, PlaybackControl, PlaybackStatus};
+use super::session::{Session, SessionEnd, SessionEvent, open_snapshot};
 
 /// The interval at which playback time advances.
 const TICK: Duration = Duration::from_millis(20);
@@ -15,7 +19,8 @@ const TICK: Duration = Duration::from_millis(20);
 /// The longest step. A client that takes longer for the samples of one slows the playback.
 const MAX_STEP: Duration = Duration::from_millis(100);
 
-const SPEED_RANGE: (f32, f32) = (0.01, 100.0);
+const MIN_SPEED: f32 = 0.01;
+const MAX_SPEED: f32 = 100.0;
 
 /// A client without playback control gets the recording this long after its first subscription.
 const AUTOPLAY_DELAY: Duration = Duration::from_millis(500);
@@ -25,145 +30,186 @@ const LOOKBACK_NS: i64 = 1_000_000_000;
 
 struct Player {
     reader: StoreReader,
-    first: i64,
-    last: i64,
-    /// The samples before this time are sent.
-    next: i64,
+    first_time: i64,
+    last_time: i64,
+    /// The samples before this time have been sent.
+    position: i64,
     speed: f32,
-    status: Status,
-    /// From `next` on, with their topics.
-    samples: Option<(Peekable<Merged>, Vec<Arc<TopicMeta>>)>,
+    status: PlaybackStatus,
+    /// This is dropped after a seek or a change of subscriptions, and opened by the next step.
+    scan: Option<PlaybackScan>,
 }
 
-pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
+/// The samples of the subscribed topics from the position on, in the order of time.
+struct PlaybackScan {
+    /// Each sample comes with an index into `topics`.
+    samples: Peekable<Merged>,
+    topics: Vec<Arc<TopicMeta>>,
+}
+
+impl PlaybackScan {
+    fn open(
+        reader: &StoreReader,
+        topics: Vec<Arc<TopicMeta>>,
+        from: i64,
+    ) -> Result<Self, SessionEnd> {
+        let names: Vec<&str> = topics.iter().map(|meta| &*meta.name).collect();
+        let samples = reader.merged_at(&names, None, Some(from), None)?.peekable();
+        Ok(Self { samples, topics })
+    }
+}
+
+pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), SessionEnd> {
     let mut player = Player::new(store, session)?;
-    let (mut autoplay, mut is_controlled, mut stepped) = (None, false, Instant::now());
+    let mut first_subscription = None;
+    let mut may_autoplay = true;
+    let mut last_step = Instant::now();
     loop {
-        let timeout = if player.status == Status::Playing {
-            TICK.saturating_sub(stepped.elapsed())
+        let timeout = if player.status == PlaybackStatus::Playing {
+            TICK.saturating_sub(last_step.elapsed())
         } else {
             TICK
         };
         match session.receive(timeout)? {
-            Some(Change::Subscriptions(new)) => {
-                player.samples = None;
-                session.deliver_latest(&player.reader, &new, player.before())?;
-                autoplay.get_or_insert_with(Instant::now);
+            Some(SessionEvent::Subscriptions(added)) => {
+                player.scan = None;
+                player.send_current_samples(&added, session)?;
+                first_subscription.get_or_insert_with(Instant::now);
             }
-            Some(Change::Control(control)) => {
-                is_controlled = true;
+            Some(SessionEvent::PlaybackControl(control)) => {
+                may_autoplay = false;
                 player.control(&control, session)?;
             }
             None => {}
         }
-        if !is_controlled && autoplay.is_some_and(|since| since.elapsed() >= AUTOPLAY_DELAY) {
-            (is_controlled, player.status) = (true, Status::Playing);
+
+        if may_autoplay && first_subscription.is_some_and(|time| time.elapsed() >= AUTOPLAY_DELAY) {
+            may_autoplay = false;
+            player.status = PlaybackStatus::Playing;
             player.report(None, session)?;
         }
-        let elapsed = std::mem::replace(&mut stepped, Instant::now()).elapsed();
-        if player.status == Status::Playing {
-            player.advance(elapsed.min(MAX_STEP), session)?;
+
+        let now = Instant::now();
+        let step = (now - last_step).min(MAX_STEP);
+        last_step = now;
+        if player.status == PlaybackStatus::Playing {
+            player.advance(step, session)?;
         }
     }
 }
 
 impl Player {
-    fn new(store: &Store, session: &mut Session) -> Result<Self, End> {
-        let mut reader = open(store)?;
+    fn new(store: &Store, session: &mut Session) -> Result<Self, SessionEnd> {
+        let mut reader = open_snapshot(store)?;
         reader.set_order(reader.usual_order(|_| true));
         let mut topics = reader.topics();
-        topics.retain(|topic| session.shows(&topic.meta));
-        // Latched samples may be far older than the others.
-        let first = |is_latched| {
-            topics
-                .iter()
-                .filter(|it| it.meta.is_latched() == is_latched)
-                .filter_map(|it| it.first)
-                .min()
-        };
-        let first = first(false).or(first(true)).unwrap_or(0);
-        let last = topics.iter().filter_map(|topic| topic.last).max().unwrap_or(0);
-        session.send(protocol::server_info(Some((first, last))))?;
+        topics.retain(|topic| session.can_show(&topic.meta));
+
+        // Latched samples, such as a map, may be far older than the others. They determine the
+        // start only if there are no others.
+        let unlatched = topics.iter().filter(|topic| !topic.meta.is_latched());
+        let first_unlatched = unlatched.filter_map(|topic| topic.first).min();
+        let first_overall = topics.iter().filter_map(|topic| topic.first).min();
+        let first_time = first_unlatched.or(first_overall).unwrap_or(0);
+        let last_time = topics.iter().filter_map(|topic| topic.last).max().unwrap_or(0);
+
+        session.send(protocol::server_info(Some((first_time, last_time))))?;
         session.advertise(topics.iter().map(|topic| &topic.meta))?;
         let player = Self {
             reader,
-            first,
-            last,
-            next: first,
+            first_time,
+            last_time,
+            position: first_time,
             speed: 1.0,
-            status: Status::Paused,
-            samples: None,
+            status: PlaybackStatus::Paused,
+            scan: None,
         };
-        player.report(None, session).map(|()| player)
+        player.report(None, session)?;
+        Ok(player)
     }
 
-    /// The time range whose last samples form the state at the current position.
-    fn before(&self) -> (i64, i64) {
-        (self.next.saturating_sub(LOOKBACK_NS), self.next)
+    /// Sends the last samples before the position, so that the client can show the state there.
+    fn send_current_samples(
+        &self,
+        topics: &[Arc<TopicMeta>],
+        session: &Session,
+    ) -> Result<(), SessionEnd> {
+        let lookback = self.position.saturating_sub(LOOKBACK_NS)..self.position;
+        session.deliver_latest(&self.reader, topics, lookback)?;
+        Ok(())
     }
 
-    fn report(&self, request: Option<&Control>, session: &Session) -> Result<(), End> {
-        let time = self.next.min(self.last);
-        session.send(protocol::state(self.status, time, self.speed, request))?;
-        session.send(protocol::time(time))
+    /// Tells the client the state of the playback, in response to a request or unasked.
+    fn report(
+        &self,
+        request: Option<&PlaybackControl>,
+        session: &Session,
+    ) -> Result<(), SessionEnd> {
+        let time = self.position.min(self.last_time);
+        session.send(protocol::playback_state(self.status, time, self.speed, request))?;
+        session.send(protocol::current_time(time))
     }
 
-    fn control(&mut self, control: &Control, session: &Session) -> Result<(), End> {
+    fn control(&mut self, control: &PlaybackControl, session: &Session) -> Result<(), SessionEnd> {
         if control.speed.is_finite() {
-            self.speed = control.speed.clamp(SPEED_RANGE.0, SPEED_RANGE.1);
+            self.speed = control.speed.clamp(MIN_SPEED, MAX_SPEED);
         }
         if let Some(time) = control.seek {
-            (self.next, self.samples) = (time.max(self.first).min(self.last), None);
+            self.position = time.max(self.first_time).min(self.last_time);
+            self.scan = None;
         }
-        self.status = match control.plays {
-            _ if self.next > self.last => Status::Ended,
-            true => Status::Playing,
-            false => Status::Paused,
+        self.status = if self.position > self.last_time {
+            PlaybackStatus::Ended
+        } else if control.plays {
+            PlaybackStatus::Playing
+        } else {
+            PlaybackStatus::Paused
         };
+
         self.report(Some(control), session)?;
-        match control.seek {
-            Some(_) => {
-                session.deliver_latest(&self.reader, &session.subscribed(), self.before()).map(drop)
-            }
-            None => Ok(()),
+        if control.seek.is_some() {
+            self.send_current_samples(&session.subscribed(), session)?;
         }
+        Ok(())
     }
 
-    fn advance(&mut self, by: Duration, session: &Session) -> Result<(), End> {
-        let (samples, topics) = match &mut self.samples {
-            Some(samples) => samples,
-            none => {
-                let topics = session.subscribed();
-                let names: Vec<&str> = topics.iter().map(|meta| &*meta.name).collect();
-                none.insert((
-                    self.reader.merged_at(&names, None, Some(self.next), None)?.peekable(),
-                    topics,
-                ))
+    fn advance(&mut self, real_time: Duration, session: &Session) -> Result<(), SessionEnd> {
+        let end = self.position.saturating_add(real_time.mul_f32(self.speed).as_nanos() as i64);
+        self.send_samples_before(end, session)?;
+        self.position = end;
+
+        if end <= self.last_time {
+            return session.send(protocol::current_time(end));
+        }
+        self.status = PlaybackStatus::Ended;
+        self.report(None, session)
+    }
+
+    fn send_samples_before(&mut self, end: i64, session: &Session) -> Result<(), SessionEnd> {
+        let scan = match &mut self.scan {
+            Some(scan) => scan,
+            None => {
+                let scan = PlaybackScan::open(&self.reader, session.subscribed(), self.position)?;
+                self.scan.insert(scan)
             }
         };
-        let (order, until) = (
-            self.reader.order(),
-            self.next.saturating_add(by.mul_f32(self.speed).as_nanos() as i64),
-        );
-        while let Some(item) = samples.next_if(|it| {
-            it.as_ref().ok().is_none_or(|(_, sample)| order.time(&sample.info) < until)
-        }) {
+
+        let order = self.reader.order();
+        let is_due = |item: &<Merged as Iterator>::Item| match item {
+            Ok((_, sample)) => order.time(&sample.info) < end,
+            Err(_) => true,
+        };
+        while let Some(item) = scan.samples.next_if(is_due) {
             match item {
                 Ok((topic, sample)) => {
-                    session.deliver(&topics[topic].name, order.time(&sample.info), &sample)?
+                    session.deliver(&scan.topics[topic].name, order.time(&sample.info), &sample)?;
                 }
                 Err(error) => {
                     tracing::warn!(%error, "a part of the recording is not played");
-                    session
-                        .send(protocol::warning("a damaged part of the recording is left out"))?;
+                    session.warn("a damaged part of the recording is left out")?;
                 }
             }
         }
-        self.next = until;
-        if until <= self.last {
-            return session.send(protocol::time(until));
-        }
-        self.status = Status::Ended;
-        self.report(None, session)
+        Ok(())
     }
 }

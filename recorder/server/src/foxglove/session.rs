@@ -1,19 +1,23 @@
-//! One client's session: its advertised channels and its subscriptions.
+//! One Foxglove client's session: what live mode and playback mode have in common.
+//!
+//! The server *advertises* each topic as a numbered *channel*, to which the client may subscribe. A
+//! *latched* topic, such as a map, is one whose last samples stay valid for late subscribers. A
+//! session runs on a blocking thread, and two queues connect it to its WebSocket.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use axum::extract::ws::Message as Frame;
-use serde_json::json;
 use tidewire_files::EarlierDefinition;
 use tidewire_idl::{InstanceState, Sample, SampleInfo};
 use tidewire_qos::names::ROS_GRAPH;
 use tidewire_store::{Store, StoreError, StoreReader, TopicMeta};
 use tokio::sync::mpsc::Sender;
 
-use super::protocol::{self, Control, Request};
+use super::protocol::{self, ClientRequest, PlaybackControl, Subscription};
 use super::{live, playback};
 use crate::auth::Caller;
 
@@ -21,42 +25,46 @@ use crate::auth::Caller;
 const MAX_LATCHED_SAMPLES: u64 = 100_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
+pub enum SessionMode {
     Live,
     Playback,
 }
 
-pub(super) enum End {
+/// Why a session ends.
+pub(super) enum SessionEnd {
+    /// The connection is gone.
     Closed,
     Store(StoreError),
 }
 
-impl From<StoreError> for End {
+impl From<StoreError> for SessionEnd {
     fn from(error: StoreError) -> Self {
         Self::Store(error)
     }
 }
 
-/// What a request has changed.
-pub(super) enum Change {
-    /// With the topics that are new.
+/// A request of the client that the session's mode has to act on.
+pub(super) enum SessionEvent {
+    /// The subscriptions have changed. This holds the topics that were added.
     Subscriptions(Vec<Arc<TopicMeta>>),
-    Control(Control),
+    PlaybackControl(PlaybackControl),
 }
 
 pub(super) struct Session {
     caller: Caller,
-    requests: Receiver<Request>,
+    requests: Receiver<ClientRequest>,
     frames: Sender<Frame>,
-    /// By topic name.
+    /// The advertised channels by the names of their topics.
     channels: BTreeMap<String, Channel>,
-    next_id: u32,
+    next_channel_id: u32,
 }
 
 struct Channel {
     id: u32,
     meta: Arc<TopicMeta>,
-    earlier: Option<EarlierDefinition>,
+    /// Converts samples that were written with an earlier definition of the topic's type.
+    earlier_definition: Option<EarlierDefinition>,
+    /// The id of the client's subscription, if it has one.
     subscription: Option<u32>,
 }
 
@@ -64,35 +72,40 @@ struct Channel {
 pub fn run(
     store: &Arc<Store>,
     sharded_topics: &[Arc<TopicMeta>],
-    mode: Mode,
+    mode: SessionMode,
     caller: Caller,
-    requests: Receiver<Request>,
+    requests: Receiver<ClientRequest>,
     frames: Sender<Frame>,
 ) {
-    let mut session = Session { caller, requests, frames, channels: BTreeMap::new(), next_id: 1 };
+    let mut session =
+        Session { caller, requests, frames, channels: BTreeMap::new(), next_channel_id: 1 };
     let ended = match mode {
-        Mode::Live => live::run(store, sharded_topics, &mut session),
-        Mode::Playback => playback::run(store, &mut session),
+        SessionMode::Live => live::run(store, sharded_topics, &mut session),
+        SessionMode::Playback => playback::run(store, &mut session),
     };
-    if let Err(End::Store(error)) = ended {
+    if let Err(SessionEnd::Store(error)) = ended {
         tracing::warn!(%error, "a Foxglove client cannot be served");
-        let _ =
-            session.send(protocol::warning("the recording cannot be read: see the server's log"));
+        let _ = session.warn("the recording cannot be read: see the server's log");
     }
 }
 
 /// Opens a snapshot of the recording.
-pub(super) fn open(store: &Store) -> Result<StoreReader, StoreError> {
+pub(super) fn open_snapshot(store: &Store) -> Result<StoreReader, StoreError> {
     StoreReader::open_among(store.dir(), store.replicator())
 }
 
 impl Session {
-    pub fn send(&self, frame: Frame) -> Result<(), End> {
-        self.frames.blocking_send(frame).map_err(|_| End::Closed)
+    pub fn send(&self, frame: Frame) -> Result<(), SessionEnd> {
+        self.frames.blocking_send(frame).map_err(|_| SessionEnd::Closed)
+    }
+
+    /// Shows a warning to the client's user.
+    pub fn warn(&self, message: &str) -> Result<(), SessionEnd> {
+        self.send(protocol::warning(message))
     }
 
     /// Whether the client may see a topic, and can decode it.
-    pub fn shows(&self, meta: &TopicMeta) -> bool {
+    pub fn can_show(&self, meta: &TopicMeta) -> bool {
         meta.descriptor.is_some() && meta.name != ROS_GRAPH && self.caller.may_read(&meta.name)
     }
 
@@ -100,117 +113,131 @@ impl Session {
     pub fn advertise<'m>(
         &mut self,
         topics: impl IntoIterator<Item = &'m Arc<TopicMeta>>,
-    ) -> Result<(), End> {
-        let mut new = Vec::new();
+    ) -> Result<(), SessionEnd> {
+        let mut new_channels = Vec::new();
         for meta in topics {
-            let known = self.channels.get_mut(&meta.name);
-            if let Some(known) = known
-                .filter(|it| Arc::ptr_eq(&it.meta, meta) || it.meta.descriptor == meta.descriptor)
+            if let Some(known) = self.channels.get_mut(&meta.name)
+                && (Arc::ptr_eq(&known.meta, meta) || known.meta.descriptor == meta.descriptor)
             {
+                // Live mode comes here for each sample. Next time, comparing the pointers is
+                // enough.
                 known.meta = meta.clone();
-            } else if self.shows(meta) {
-                let (id, schema) = (self.next_id, meta.schema());
-                self.next_id += 1;
-                new.push(json!({
-                    "id": id, "topic": schema.topic, "encoding": "cdr",
-                    "schemaName": schema.name, "schemaEncoding": schema.encoding, "schema": schema.text,
-                }));
-                let earlier = meta.descriptor.as_ref().and_then(EarlierDefinition::of);
-                let channel = Channel { id, meta: meta.clone(), earlier, subscription: None };
-                if let Some(old) = self.channels.insert(meta.name.clone(), channel) {
-                    self.send(protocol::text(
-                        &json!({"op": "unadvertise", "channelIds": [old.id]}),
-                    ))?;
-                }
+            } else if self.can_show(meta) {
+                let id = self.add_channel(meta)?;
+                new_channels.push(protocol::channel(id, meta));
             }
         }
-        if new.is_empty() {
-            Ok(())
-        } else {
-            self.send(protocol::text(&json!({"op": "advertise", "channels": new})))
+        if !new_channels.is_empty() {
+            self.send(protocol::advertise(&new_channels))?;
         }
+        Ok(())
+    }
+
+    /// Gives a topic a new channel, and withdraws the one that it had. Returns the new id.
+    fn add_channel(&mut self, meta: &Arc<TopicMeta>) -> Result<u32, SessionEnd> {
+        let id = self.next_channel_id;
+        self.next_channel_id += 1;
+        let earlier_definition = meta.descriptor.as_ref().and_then(EarlierDefinition::of);
+        let channel = Channel { id, meta: meta.clone(), earlier_definition, subscription: None };
+        if let Some(replaced) = self.channels.insert(meta.name.clone(), channel) {
+            self.send(protocol::unadvertise(replaced.id))?;
+        }
+        Ok(id)
     }
 
     pub fn subscribed(&self) -> Vec<Arc<TopicMeta>> {
         self.channels
             .values()
-            .filter(|it| it.subscription.is_some())
-            .map(|it| it.meta.clone())
+            .filter(|channel| channel.subscription.is_some())
+            .map(|channel| channel.meta.clone())
             .collect()
     }
 
     /// Sends a sample, if the client has subscribed to its topic.
-    pub fn deliver(&self, topic: &str, time: i64, sample: &Sample) -> Result<(), End> {
-        let Some(Channel { subscription: Some(id), earlier, .. }) = self.channels.get(topic) else {
+    pub fn deliver(&self, topic: &str, time: i64, sample: &Sample) -> Result<(), SessionEnd> {
+        let Some(Channel { subscription: Some(id), earlier_definition, .. }) =
+            self.channels.get(topic)
+        else {
             return Ok(());
         };
         if sample.info.state != InstanceState::Alive {
             return Ok(());
         }
-        // A topic's one schema is advertised before its first sample, so here the bytes have to follow the definition.
-        let upgraded = earlier.as_ref().and_then(|earlier| earlier.upgrade(&sample.payload));
-        self.send(protocol::message(*id, time, upgraded.as_deref().unwrap_or(&sample.payload)))
+        // A topic's one schema is advertised before its first sample, so here the bytes have to
+        // follow the definition.
+        let upgraded =
+            earlier_definition.as_ref().and_then(|earlier| earlier.upgrade(&sample.payload));
+        self.send(protocol::message_data(*id, time, upgraded.as_deref().unwrap_or(&sample.payload)))
     }
 
-    /// Sends the last samples of some topics before `end`: of latched ones however old they are, of others from `recent` on.
-    /// Returns the topic and the metadata of each.
+    /// Sends the last samples that some topics have within `times`. Those of latched topics may
+    /// also be older. Returns the topic and the metadata of each sample.
     pub fn deliver_latest(
         &self,
         reader: &StoreReader,
         topics: &[Arc<TopicMeta>],
-        (recent, end): (i64, i64),
-    ) -> Result<Vec<(String, SampleInfo)>, End> {
+        times: Range<i64>,
+    ) -> Result<Vec<(String, SampleInfo)>, SessionEnd> {
         let mut sent = Vec::new();
-        for summary in
-            reader.topics().iter().filter(|it| topics.iter().any(|own| own.name == it.meta.name))
-        {
+        for summary in reader.topics() {
+            let name = &summary.meta.name;
+            if !topics.iter().any(|topic| topic.name == *name) {
+                continue;
+            }
+
             let is_latched = summary.meta.is_latched() && summary.samples <= MAX_LATCHED_SAMPLES;
-            for sample in
-                reader.latest(&summary.meta, Some(recent).filter(|_| !is_latched), Some(end))?
-            {
-                self.deliver(&summary.meta.name, reader.order().time(&sample.info), &sample)?;
-                sent.push((summary.meta.name.clone(), sample.info));
+            let start = if is_latched { None } else { Some(times.start) };
+            for sample in reader.latest(&summary.meta, start, Some(times.end))? {
+                self.deliver(name, reader.order().time(&sample.info), &sample)?;
+                sent.push((name.clone(), sample.info));
             }
         }
         Ok(sent)
     }
 
     /// Handles the next request, if one arrives within the timeout.
-    pub fn receive(&mut self, timeout: Duration) -> Result<Option<Change>, End> {
+    pub fn receive(&mut self, timeout: Duration) -> Result<Option<SessionEvent>, SessionEnd> {
         let request = match self.requests.recv_timeout(timeout) {
+            Ok(request) => request,
             Err(RecvTimeoutError::Timeout) => return Ok(None),
-            request => request.map_err(|_| End::Closed)?,
+            Err(RecvTimeoutError::Disconnected) => return Err(SessionEnd::Closed),
         };
-        let mut new = Vec::new();
         match request {
-            Request::Subscribe { subscriptions } => {
-                for wanted in subscriptions {
-                    match self.channels.values_mut().find(|it| it.id == wanted.channel_id) {
-                        Some(channel) => {
-                            channel.subscription = Some(wanted.id);
-                            new.push(channel.meta.clone());
-                        }
-                        None => self.send(protocol::warning(&format!(
-                            "there is no channel {}",
-                            wanted.channel_id
-                        )))?,
-                    }
-                }
+            ClientRequest::Subscribe { subscriptions } => {
+                let added = self.subscribe(subscriptions)?;
+                Ok(Some(SessionEvent::Subscriptions(added)))
             }
-            Request::Unsubscribe { subscription_ids } => {
+            ClientRequest::Unsubscribe { subscription_ids } => {
                 for channel in self.channels.values_mut() {
                     channel.subscription.take_if(|id| subscription_ids.contains(id));
                 }
+                Ok(Some(SessionEvent::Subscriptions(Vec::new())))
             }
-            Request::Control(control) => return Ok(Some(Change::Control(control))),
-            Request::Unsupported => {
-                return self
-                    .send(protocol::warning(
-                        "this server supports only subscriptions and playback control",
-                    ))
-                    .map(|()| None);
+            ClientRequest::PlaybackControl(control) => {
+                Ok(Some(SessionEvent::PlaybackControl(control)))
+            }
+            ClientRequest::Unsupported => {
+                self.warn("this server supports only subscriptions and playback control")?;
+                Ok(None)
             }
         }
-        Ok(Some(Change::Subscriptions(new)))
+    }
+
+    /// Returns the topics of the subscriptions whose channels exist.
+    fn subscribe(
+        &mut self,
+        subscriptions: Vec<Subscription>,
+    ) -> Result<Vec<Arc<TopicMeta>>, SessionEnd> {
+        let mut topics = Vec::new();
+        for Subscription { id, channel_id } in subscriptions {
+            match self.channels.values_mut().find(|channel| channel.id == channel_id) {
+                Some(channel) => {
+                    channel.subscription = Some(id);
+                    topics.push(channel.meta.clone());
+                }
+                None => self.warn(&format!("there is no channel {channel_id}"))?,
+            }
+        }
+        Ok(topics)
     }
 }

@@ -1,4 +1,7 @@
-//! gRPC: our own service, and Arrow Flight SQL.
+//! The gRPC routes: Tidewire's own `service`, and Arrow `flight` SQL.
+//!
+//! They share the port, the router and the authentication with plain HTTP. This file also
+//! translates HTTP statuses into gRPC's codes.
 
 mod columns;
 mod flight;
@@ -15,10 +18,10 @@ use hyper::header::CONTENT_TYPE;
 use tonic::{Code, Status};
 use tower::ServiceExt;
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Read};
-use crate::response::ApiError;
 
-pub use flight::Bindings;
+pub use flight::StatementBindings;
 
 pub fn router() -> Router {
     Router::new()
@@ -29,9 +32,12 @@ pub fn router() -> Router {
 }
 
 /// Flight SQL is read-only.
-async fn flight(Authorized { shared, caller, .. }: Authorized<Read>, request: Request) -> Response {
-    let max_bytes = shared.options.max_request_bytes;
-    let handler = flight::FlightHandler::new(shared, caller, request.headers());
+async fn flight(
+    Authorized { context, caller, .. }: Authorized<Read>,
+    request: Request,
+) -> Response {
+    let max_bytes = context.options.max_request_bytes;
+    let handler = flight::FlightHandler::new(context, caller, request.headers());
     let service = FlightServiceServer::new(handler)
         .max_decoding_message_size(max_bytes)
         .max_encoding_message_size(usize::MAX);
@@ -43,13 +49,13 @@ pub fn is_call(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
-pub fn refuse(problem: &ApiError) -> Response {
-    Status::from(problem).into_http()
+pub fn error_response(error: &ApiError) -> Response {
+    Status::from(error).into_http()
 }
 
 impl From<&ApiError> for Status {
-    fn from(problem: &ApiError) -> Self {
-        let code = match problem.status() {
+    fn from(error: &ApiError) -> Self {
+        let code = match error.status() {
             401 => Code::Unauthenticated,
             403 => Code::PermissionDenied,
             404 => Code::NotFound,
@@ -59,12 +65,12 @@ impl From<&ApiError> for Status {
             500 => Code::Internal,
             _ => Code::InvalidArgument,
         };
-        Self::new(code, problem.text())
+        Self::new(code, error.text())
     }
 }
 
 impl From<ApiError> for Status {
-    fn from(problem: ApiError) -> Self {
-        Self::from(&problem)
+    fn from(error: ApiError) -> Self {
+        Self::from(&error)
     }
 }

@@ -1,19 +1,23 @@
-//! The messages of `tidewire.proto`. Points stay bytes, which `tidewire-points` reads without a copy.
+//! The messages of `tidewire.proto`. They are not generated, so a change there must be repeated
+//! here.
 
 use bytes::Bytes;
 
 /// Points to write.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct WriteRequest {
-    /// A message `Points`.
+    /// An encoded message `Points`. It stays bytes, which `tidewire-points` reads without a copy.
     #[prost(bytes = "bytes", tag = "1")]
     pub points: Bytes,
+    /// Line protocol with times in ns, in place of `points`.
     #[prost(string, tag = "2")]
     pub lines: String,
     #[prost(string, tag = "3")]
     pub database: String,
+    /// The idempotency key, or empty.
     #[prost(string, tag = "4")]
     pub key: String,
+    /// Makes the tables event tables, which keep every point.
     #[prost(bool, tag = "5")]
     pub events: bool,
 }
@@ -24,8 +28,10 @@ pub struct WriteReply {
     pub stored: u64,
     #[prost(uint64, tag = "2")]
     pub refused: u64,
+    /// Why some points were refused.
     #[prost(string, tag = "3")]
     pub error: String,
+    /// The points that overwrite a value of an earlier one of the request.
     #[prost(uint64, tag = "4")]
     pub overwritten: u64,
 }
@@ -36,26 +42,32 @@ pub struct QueryRequest {
     pub sql: String,
 }
 
+/// Asks for the new rows of `tables`, or for the result of `sql` whenever it changes.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SubscribeRequest {
     #[prost(string, repeated, tag = "1")]
     pub tables: Vec<String>,
     #[prost(string, tag = "2")]
     pub sql: String,
+    /// The minimum interval between two runs of `sql`; 0 selects the default.
     #[prost(uint32, tag = "3")]
     pub every_ms: u32,
 }
 
+/// One message of a subscription.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct News {
     #[prost(message, repeated, tag = "1")]
     pub tables: Vec<Table>,
+    /// The rows that were left out since the subscriber was too slow.
     #[prost(uint64, tag = "2")]
     pub missed: u64,
+    /// The groups of a sharded cluster whose rows do not arrive from now on.
     #[prost(string, repeated, tag = "3")]
     pub unavailable: Vec<String>,
 }
 
+/// Some rows, column by column.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Table {
     #[prost(string, tag = "1")]
@@ -64,11 +76,12 @@ pub struct Table {
     pub rows: u32,
     #[prost(message, repeated, tag = "3")]
     pub columns: Vec<TableColumn>,
+    /// The rows that were left out since they came too fast.
     #[prost(uint64, tag = "4")]
     pub missed: u64,
 }
 
-/// Values of one type, one for each row.
+/// The values of all rows, in the one list that suits their type.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct TableColumn {
     #[prost(string, tag = "1")]
@@ -87,6 +100,7 @@ pub struct TableColumn {
     pub texts: Vec<String>,
     #[prost(bytes = "bytes", repeated, tag = "8")]
     pub bytes: Vec<Bytes>,
+    /// The indices of the rows without a value. Their entries in the list mean nothing.
     #[prost(uint32, repeated, tag = "9")]
     pub nulls: Vec<u32>,
 }

@@ -1,4 +1,7 @@
-//! The service of `tidewire.proto`.
+//! The three methods of the service in `tidewire.proto`: `Write`, `Query` and `Subscribe`.
+//!
+//! Each is an axum handler, so that it is authorized like any other route. The handler lets tonic
+//! decode the call, and passes it to a function that returns the stream of replies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +14,7 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt, TryStreamExt};
 use prost::Message as _;
 use tidewire_points::Format;
-use tidewire_store::Store;
+use tokio::sync::mpsc::Receiver;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::server::Grpc;
 use tonic::{Status, Streaming};
@@ -20,144 +23,157 @@ use tower::service_fn;
 
 use super::proto::{News, QueryRequest, SubscribeRequest, Table, WriteReply, WriteRequest};
 use crate::auth::{Authorized, Caller, Read, Write};
-use crate::live::{LiveQuery, Message, MessageFormat, check_patterns};
-use crate::response::ApiError;
-use crate::routes::Shared;
-use crate::routes::destination::Destination;
-use crate::routes::write_path::WriteContext;
+use crate::context::ServerContext;
+use crate::live::{LiveMessage, LiveQuery, MessageFormat, check_patterns};
+use crate::write_path::{DestinationName, PointWriter};
 
 type Replies<T> = BoxStream<'static, Result<T, Status>>;
 type StreamResult<T> = Result<tonic::Response<Replies<T>>, Status>;
 
-/// Writes each request, and responds when its points are on disk. Meanwhile further requests wait in the connection.
+/// The interval of a live query whose request names none.
+const DEFAULT_QUERY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Writes each request, and responds when its points are on disk. Meanwhile further requests wait
+/// in the connection.
 pub async fn write(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     request: Request,
 ) -> Response {
-    let limit = shared.options.max_request_bytes;
-    let service = service_fn(move |requests: tonic::Request<Streaming<WriteRequest>>| {
-        let (shared, caller) = (shared.clone(), caller.clone());
-        async move {
-            let replies = requests.into_inner().then(move |request| {
-                let (shared, caller) = (shared.clone(), caller.clone());
-                async move { Ok(store(&shared, caller, request?).await?) }
-            });
-            Ok(tonic::Response::new(replies.boxed())) as StreamResult<WriteReply>
-        }
-    });
+    let limit = context.options.max_request_bytes;
+    let service = service_fn(move |call| write_each(context.clone(), caller.clone(), call));
     let codec = ProstCodec::<WriteReply, WriteRequest>::default();
     let mut grpc = Grpc::new(codec).apply_max_message_size_config(Some(limit), None);
     grpc.streaming(service, request).await.map(Body::new)
 }
 
-async fn store(
-    shared: &Arc<Shared>,
+async fn write_each(
+    context: Arc<ServerContext>,
+    caller: Caller,
+    call: tonic::Request<Streaming<WriteRequest>>,
+) -> StreamResult<WriteReply> {
+    let replies = call
+        .into_inner()
+        .and_then(move |request| write_one(context.clone(), caller.clone(), request));
+    Ok(tonic::Response::new(replies.boxed()))
+}
+
+async fn write_one(
+    context: Arc<ServerContext>,
     caller: Caller,
     request: WriteRequest,
-) -> Result<WriteReply, ApiError> {
+) -> Result<WriteReply, Status> {
     let WriteRequest { points, lines, database, key, events } = request;
-    let intake = WriteContext::of(caller, (!key.is_empty()).then_some(key), events);
-    let slot = move |store: &Store, caller: &Caller| {
-        Destination::bucket(store, caller, Some(database.as_str()).filter(|name| !name.is_empty()))
-    };
     if !points.is_empty() && !lines.is_empty() {
-        return Err(ApiError::new(400, "give either `points` or `lines`"));
+        return Err(Status::invalid_argument("give either `points` or `lines`"));
     }
-    let (bytes, format) = match points.is_empty() {
-        true => (lines.into(), Format::Lines),
-        false => (points, Format::Protobuf),
-    };
-    let outcome = intake.write_batch(shared, bytes, slot, format).await?;
-    let (stored, refused) = outcome.counts();
-    let overwritten = outcome.overwriting.points;
-    let error = outcome.reply().err().map(|problem| problem.text().to_owned());
-    Ok(WriteReply { stored, refused, error: error.unwrap_or_default(), overwritten })
+    let (bytes, format) =
+        if points.is_empty() { (lines.into(), Format::Lines) } else { (points, Format::Protobuf) };
+
+    let destination = DestinationName::Bucket(non_empty(database));
+    let writer = PointWriter::for_grpc(caller, destination, non_empty(key), events);
+    let summary = writer.write_bytes(&context, bytes, format).await?;
+    Ok(WriteReply {
+        stored: summary.stored(),
+        refused: summary.refused(),
+        overwritten: summary.overwriting.points,
+        // Refused points do not end the stream.
+        error: summary.respond().err().map(|error| error.text().to_owned()).unwrap_or_default(),
+    })
+}
+
+/// Protobuf decodes a missing string as an empty one.
+fn non_empty(text: String) -> Option<String> {
+    (!text.is_empty()).then_some(text)
 }
 
 /// Runs a SQL query and streams its rows in batches.
 pub async fn query(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
     request: Request,
 ) -> Response {
-    let service = service_fn(move |request: tonic::Request<QueryRequest>| {
-        let (shared, caller) = (shared.clone(), caller.clone());
-        async move {
-            let sql = request.into_inner().sql;
-            let rows = shared.start(&sql, &caller.read_scope()).await?;
-            let tables = stream::try_unfold(rows, async |mut rows| {
-                let next = rows.next().await?;
-                if next.is_none() {
-                    rows.check()?;
-                }
-                Ok::<_, Status>(
-                    next.map(|batch| (stream::iter(Table::split(&batch)).map(Ok), rows)),
-                )
-            });
-            let tables = tables.try_flatten();
-            Ok(tonic::Response::new(tables.boxed())) as StreamResult<Table>
-        }
-    });
+    let service = service_fn(move |call| start_query(context.clone(), caller.clone(), call));
     let codec = ProstCodec::<Table, QueryRequest>::default();
     Grpc::new(codec).server_streaming(service, request).await.map(Body::new)
 }
 
+async fn start_query(
+    context: Arc<ServerContext>,
+    caller: Caller,
+    call: tonic::Request<QueryRequest>,
+) -> StreamResult<Table> {
+    let sql = call.into_inner().sql;
+    let rows = context.start_sql(&sql, &caller.read_scope()).await?;
+    let batches = rows.into_stream().map_err(Status::from);
+    let tables = batches.map_ok(|batch| stream::iter(Table::split(&batch)).map(Ok)).try_flatten();
+    Ok(tonic::Response::new(tables.boxed()))
+}
+
 /// Streams new data until the client disconnects.
 pub async fn subscribe(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
     request: Request,
 ) -> Response {
-    let service = service_fn(move |request: tonic::Request<SubscribeRequest>| {
-        let (shared, caller) = (shared.clone(), caller.clone());
-        async move {
-            let SubscribeRequest { tables, sql, every_ms } = request.into_inner();
-            let slot = shared.subscription_slots.clone().try_acquire_owned();
-            let slot = slot.map_err(|_| Status::resource_exhausted("too many subscribers"))?;
-            let shutdown = shared.shutdown.clone();
-            let news: Replies<Bytes> = match (tables.is_empty(), sql.is_empty()) {
-                (false, true) => {
-                    check_patterns(&tables)?;
-                    let messages =
-                        shared.hub.subscribe(tables, caller.read_scope(), MessageFormat::Proto);
-                    stream::unfold(messages, async |mut messages| {
-                        let bytes = match messages.recv().await? {
-                            Message::Rows(bytes) => bytes,
-                            Message::Missed(missed) => {
-                                News { missed, ..News::default() }.encode_to_vec().into()
-                            }
-                            Message::Unavailable(unavailable) => {
-                                News { unavailable, ..News::default() }.encode_to_vec().into()
-                            }
-                        };
-                        Some((Ok(bytes), messages))
-                    })
-                    .boxed()
-                }
-                (true, false) => {
-                    let every = match every_ms {
-                        0 => Duration::from_secs(1),
-                        some => Duration::from_millis(some.into()),
-                    };
-                    let changes = LiveQuery::new(shared, sql, caller.read_scope(), every);
-                    query_results(changes).boxed()
-                }
-                _ => return Err(Status::invalid_argument("give either `tables` or `sql`")),
-            };
-            let news = news.take_until(async move { shutdown.begun().await });
-            let news = news.inspect(move |_| {
-                // The stream holds the slot until it ends.
-                let _ = &slot;
-            });
-            Ok(tonic::Response::new(news.boxed())) as StreamResult<Bytes>
-        }
-    });
+    let service = service_fn(move |call| start_subscription(context.clone(), caller.clone(), call));
     Grpc::new(EncodedCodec).server_streaming(service, request).await.map(Body::new)
 }
 
-fn query_results(changes: LiveQuery) -> impl Stream<Item = Result<Bytes, Status>> {
-    stream::try_unfold(changes, async |mut changes| {
-        let tables = changes.next().await?.iter().map(Table::of).collect();
-        Ok(Some((News { tables, ..News::default() }.encode_to_vec().into(), changes)))
+/// Returns a stream of encoded [`News`].
+async fn start_subscription(
+    context: Arc<ServerContext>,
+    caller: Caller,
+    call: tonic::Request<SubscribeRequest>,
+) -> StreamResult<Bytes> {
+    let SubscribeRequest { tables, sql, every_ms } = call.into_inner();
+    let Ok(slot) = context.subscription_slots.clone().try_acquire_owned() else {
+        return Err(Status::resource_exhausted("too many subscribers"));
+    };
+    if tables.is_empty() == sql.is_empty() {
+        return Err(Status::invalid_argument("give either `tables` or `sql`"));
+    }
+
+    let shutdown = context.shutdown.clone();
+    let scope = caller.read_scope();
+    let news = if sql.is_empty() {
+        check_patterns(&tables)?;
+        table_news(context.live_hub.subscribe(tables, scope, MessageFormat::Proto)).boxed()
+    } else {
+        let interval = match every_ms {
+            0 => DEFAULT_QUERY_INTERVAL,
+            millis => Duration::from_millis(millis.into()),
+        };
+        query_news(LiveQuery::new(context, sql, scope, interval)).boxed()
+    };
+
+    let news = news.take_until(async move { shutdown.begun().await });
+    let news = news.inspect(move |_| {
+        // This closure owns the slot, so the stream holds it until the stream is dropped.
+        let _ = &slot;
+    });
+    Ok(tonic::Response::new(news.boxed()))
+}
+
+fn table_news(messages: Receiver<LiveMessage>) -> impl Stream<Item = Result<Bytes, Status>> {
+    stream::unfold(messages, async |mut messages| {
+        let bytes = match messages.recv().await? {
+            LiveMessage::Rows(bytes) => bytes,
+            LiveMessage::Missed(missed) => encode(&News { missed, ..News::default() }),
+            LiveMessage::Unavailable(unavailable) => {
+                encode(&News { unavailable, ..News::default() })
+            }
+        };
+        Some((Ok(bytes), messages))
     })
+}
+
+fn query_news(query: LiveQuery) -> impl Stream<Item = Result<Bytes, Status>> {
+    stream::try_unfold(query, async |mut query| {
+        let tables = query.next().await?.iter().map(Table::from_batch).collect();
+        Ok(Some((encode(&News { tables, ..News::default() }), query)))
+    })
+}
+
+fn encode(news: &News) -> Bytes {
+    news.encode_to_vec().into()
 }
 
 /// Passes through messages that were encoded once for all subscribers.

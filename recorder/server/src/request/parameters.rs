@@ -1,13 +1,15 @@
-//! Parameters in the URL or in a form.
+//! The parameters of a request, from its URL and from a form in its body. An invalid value gives
+//! status 400.
 
 use form_urlencoded::parse;
 
-use crate::response::ApiError;
+use crate::api_error::ApiError;
 
 /// Leaves space for an extension within the 255 bytes of a file's name.
 const MAX_NAME_BYTES: usize = 200;
 
-/// Names and values. A form's come before the URL's, as in InfluxDB.
+/// Names and values. The first value of a name counts, and a form's come before the URL's, as in
+/// InfluxDB.
 #[derive(Clone, Debug, Default)]
 pub struct Parameters(Vec<(String, String)>);
 
@@ -22,17 +24,18 @@ impl Parameters {
         self.0.splice(0..0, parse(form).into_owned());
     }
 
+    /// Overrides a parameter.
     pub fn set(&mut self, name: &str, value: String) {
         self.0.insert(0, (name.to_owned(), value));
     }
 
     /// The value of a parameter, unless it is missing or empty.
     pub fn get(&self, name: &str) -> Option<&str> {
-        let value = self.0.iter().find(|(known, _)| known == name);
-        value.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
+        let (_, value) = self.0.iter().find(|(known, _)| known == name)?;
+        (!value.is_empty()).then_some(value)
     }
 
-    /// Status 400 if it is given and is not an integer of 0 or more.
+    /// The value of an optional parameter that is an integer of 0 or more.
     pub fn integer(&self, name: &str) -> Result<Option<u64>, ApiError> {
         let Some(value) = self.get(name) else { return Ok(None) };
         let invalid = |_| ApiError::new(400, format!("{name}={value} is not an integer"));
@@ -78,15 +81,15 @@ impl Parameters {
             || name.contains(is_forbidden)
         {
             let text = format!(
-                "a name has at most {MAX_NAME_BYTES} bytes, no slash, backslash or control character, and no dot at its start: \
-                 write one such as {example}"
+                "a name has at most {MAX_NAME_BYTES} bytes, no slash, backslash or control \
+                 character, and no dot at its start: write one such as {example}"
             );
             return Err(ApiError::new(400, text));
         }
         Ok(name)
     }
 
-    /// Whether a boolean parameter is set.
+    /// Whether a parameter is `true`. Any other value counts as false.
     pub fn is_on(&self, name: &str) -> bool {
         self.get(name) == Some("true")
     }

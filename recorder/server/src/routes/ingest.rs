@@ -2,19 +2,18 @@
 
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
+use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use serde_json::json;
 use tidewire_points::{CsvOptions, Format};
-use tidewire_store::Store;
 
-use super::destination::Destination;
-use super::write::unit;
-use super::write_path::WriteContext;
-use crate::auth::{Authorized, Caller, Write};
+use crate::api_error::ApiError;
+use crate::auth::{Authorized, Write};
 use crate::request::Parameters;
-use crate::response::{ApiError, add_notes};
+use crate::response;
+use crate::write_path::{DestinationName, NANOSECOND, PointWriter, precision_nanos};
 
-/// All other parameters are CSV options.
+/// These are not mistaken for misspelt CSV options. `u` and `p` are InfluxDB's user and password.
 const COMMON_PARAMETERS: [&str; 9] =
     ["format", "db", "rp", "precision", "stream", "events", "exact", "u", "p"];
 
@@ -56,65 +55,77 @@ const COMMON_PARAMETERS: [&str; 9] =
     )
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let kind = request.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
-    let is_explicit = parameters.get("format").is_some()
-        || kind.is_some_and(|kind| Format::of(kind).is_some() && !kind.starts_with("text/plain"));
-    let format = format(&parameters, kind.unwrap_or_default())?;
-    let unit = match format {
-        Format::Lines => unit(parameters.get("precision").unwrap_or("ns"))?,
-        _ => 1,
+    let named_format = named_format(&parameters, request.headers())?;
+    let is_json_assumed = named_format.is_none();
+    let format = with_csv_options(named_format.unwrap_or(Format::Json), &parameters)?;
+    let unit_ns = match format {
+        Format::Lines => precision_nanos(parameters.get("precision").unwrap_or("ns"))?,
+        _ => NANOSECOND,
     };
-    let intake = WriteContext::new(caller, &parameters, &request)?;
-    let dest = move |store: &Store, caller: &Caller| Destination::find(store, caller, &parameters);
-    let mut outcome = intake.take(&shared, request, dest, format, unit).await?;
-    let is_none = !is_explicit && outcome.report.taken == 0;
-    let ((stored, _), overwritten) = (outcome.counts(), outcome.overwriting.points);
-    let warning = outcome.overwriting.warning();
-    let notes = std::mem::take(&mut outcome.notes);
-    let mut reply = outcome.reply().map_err(|problem| match is_none {
-        true => {
-            problem.hint("if this is not JSON, name its format: ?format=csv, lines or protobuf")
+
+    let destination = DestinationName::existing(&parameters);
+    let writer = PointWriter::new(caller, destination, &parameters, &request)?;
+    let summary = writer.write_request(&context, request, format, unit_ns).await?;
+
+    let mut response = match summary.respond() {
+        Err(error) if is_json_assumed && summary.report.taken == 0 => {
+            let hint = "if this is not JSON, name its format: ?format=csv, lines or protobuf";
+            return Err(error.hint(hint));
         }
-        false => problem,
-    })?;
-    add_notes(&mut reply, &notes);
-    let Some(warning) = warning else { return Ok(reply) };
-    let body = json!({"stored": stored, "overwritten": overwritten, "warning": warning});
-    let headers = reply.into_parts().0.headers;
-    Ok((headers, [(CONTENT_TYPE, "application/json")], body.to_string()).into_response())
+        response => response?,
+    };
+    response::add_notes(&mut response, &summary.notes);
+    let Some(warning) = summary.overwriting.warning() else { return Ok(response) };
+
+    // The warning needs a body, so the status becomes 200 in place of 204.
+    let overwritten = summary.overwriting.points;
+    let body = json!({"stored": summary.stored(), "overwritten": overwritten, "warning": warning});
+    let (head, _) = response.into_parts();
+    Ok((head.headers, [(CONTENT_TYPE, "application/json")], body.to_string()).into_response())
 }
 
-/// From the parameters or the content type. The default is JSON, which many clients send with another content type.
-fn format(parameters: &Parameters, kind: &str) -> Result<Format, ApiError> {
-    let format = match parameters.get("format") {
-        None => match Format::of(kind) {
-            Some(Format::Lines) if kind.starts_with("text/plain") => Format::Json,
-            known => known.unwrap_or(Format::Json),
-        },
-        Some("json" | "jsonl") => Format::Json,
-        Some("csv") => Format::Csv(CsvOptions::default()),
-        Some("protobuf") => Format::Protobuf,
-        Some("lines") => Format::Lines,
+/// The format that the parameter `format` or else the content type names, if any.
+fn named_format(parameters: &Parameters, headers: &HeaderMap) -> Result<Option<Format>, ApiError> {
+    match parameters.get("format") {
+        None => Ok(format_of_content_type(headers)),
+        Some("json" | "jsonl") => Ok(Some(Format::Json)),
+        Some("csv") => Ok(Some(Format::Csv(CsvOptions::default()))),
+        Some("protobuf") => Ok(Some(Format::Protobuf)),
+        Some("lines") => Ok(Some(Format::Lines)),
         Some(other) => {
             let text = format!("there is no format {other:?}: write json, csv, protobuf or lines");
+            Err(ApiError::new(400, text))
+        }
+    }
+}
+
+fn format_of_content_type(headers: &HeaderMap) -> Option<Format> {
+    let media_type = headers.get(CONTENT_TYPE)?.to_str().ok()?;
+    // Many clients send JSON as plain text, so that does not count as line protocol here.
+    if media_type.starts_with("text/plain") {
+        return None;
+    }
+    Format::of(media_type)
+}
+
+/// Completes CSV with its options from the parameters. Other formats stay as they are.
+fn with_csv_options(format: Format, parameters: &Parameters) -> Result<Format, ApiError> {
+    let Format::Csv(mut options) = format else {
+        if parameters.get("exact").is_some() {
+            let text = "`exact` is for CSV: in other formats, numbers are floats or integers";
             return Err(ApiError::new(400, text));
         }
+        return Ok(format);
     };
-    let Format::Csv(mut options) = format else {
-        return match parameters.get("exact") {
-            Some(_) => Err(ApiError::new(
-                400,
-                "`exact` is for CSV: in other formats, numbers are floats or integers",
-            )),
-            None => Ok(format),
-        };
-    };
+
     for (name, value) in parameters.all() {
-        if !options.set(name, value)
+        let is_option = options.set(name, value);
+        // An unknown parameter is ignored, unless it looks like a misspelt option.
+        if !is_option
             && !COMMON_PARAMETERS.contains(&name)
             && let Some(meant) = CsvOptions::meant(name)
         {

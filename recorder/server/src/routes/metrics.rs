@@ -1,4 +1,7 @@
 //! `/metrics`: the Prometheus exporter.
+//!
+//! Each scrape fills a new registry: with the running counters of the server and the store, and
+//! with [`Metric`] values that are read at that moment.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -9,12 +12,14 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use tidewire_store::StoreStats;
 use tidewire_store::replication::ClusterCondition;
 
-use super::Shared;
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, Read};
-use crate::metrics::Metric;
-use crate::response::{ApiError, Body, typed};
+use crate::context::ServerContext;
+use crate::metrics::{HttpMetrics, Metric};
+use crate::response::{self, ResponseBody};
 
 /// Topics beyond this number appear only in the totals.
 const MAX_TOPICS: usize = 1000;
@@ -32,180 +37,249 @@ type Labels = Vec<(String, String)>;
     )
 )]
 pub async fn get(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
 ) -> Result<Response, ApiError> {
-    let here = shared.clone();
-    let text = tokio::task::spawn_blocking(move || write(&here, &caller));
-    let text = text.await.map_err(|error| ApiError::new(500, error.to_string()))??;
-    let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    Ok(typed(Body::Whole(Some(text.into())), kind))
+    let task = tokio::task::spawn_blocking(move || render(&context, &caller));
+    let text = task.await.map_err(ApiError::internal)??;
+    let media_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    Ok(response::with_content_type(ResponseBody::whole(text), media_type))
 }
 
-fn write(shared: &Shared, caller: &Caller) -> Result<String, ApiError> {
+fn render(context: &ServerContext, caller: &Caller) -> Result<String, ApiError> {
     let mut registry = Registry::with_prefix("tidewire");
-    let counts = &shared.counts;
-    registry.register("http_requests", "Requests served", counts.requests.clone());
-    registry.register("http_request_seconds", "Request duration", counts.seconds.clone());
-    registry.register("points_stored", "Points stored over HTTP and gRPC", counts.stored.clone());
+    register_http_metrics(&mut registry, &context.metrics);
+    context.store.activity().register(&mut registry);
+
+    let mut families: BTreeMap<&str, Vec<Metric>> = BTreeMap::new();
+    for metric in current_metrics(context) {
+        if is_visible_to(caller, &metric) {
+            families.entry(metric.name).or_default().push(metric);
+        }
+    }
+    for family in families.values() {
+        register_family(&mut registry, family);
+    }
+
+    let mut text = String::new();
+    encode(&mut text, &registry).map_err(ApiError::internal)?;
+    Ok(text)
+}
+
+fn register_http_metrics(registry: &mut Registry, http: &HttpMetrics) {
+    registry.register("http_requests", "Requests served", http.requests.clone());
+    registry.register("http_request_seconds", "Request duration", http.request_seconds.clone());
+    registry.register(
+        "points_stored",
+        "Points stored over HTTP and gRPC",
+        http.points_stored.clone(),
+    );
     registry.register(
         "points_refused",
         "Points rejected over HTTP and gRPC",
-        counts.refused.clone(),
+        http.points_refused.clone(),
     );
     registry.register(
         "points_overwritten",
         "Points that overwrote a value of their own request",
-        counts.overwriting.clone(),
+        http.points_overwritten.clone(),
     );
     registry.register(
         "writes_suspect_precision",
         "Writes with timestamps that look like another precision",
-        counts.suspect_precision.clone(),
+        http.writes_suspect_precision.clone(),
     );
-
-    shared.store.activity().register(&mut registry);
-
-    let mut figures = server_metrics(shared);
-    let cluster = shared.store.replicator().and_then(|replicator| replicator.condition());
-    figures.extend(cluster.iter().flat_map(cluster_metrics));
-    figures.extend(shared.embedding.alerting.iter().flat_map(|alerting| alerting.metrics()));
-    figures.extend(shared.options.figures.get());
-    // A caller with a restricted scope learns nothing about other tables.
-    let seen = |(name, value): &(String, String)| name == TOPIC_LABEL && caller.may_read(value);
-    figures.retain(|it| caller.reads_all() || it.labels.is_empty() || it.labels.iter().any(seen));
-    let mut names: BTreeMap<&str, Vec<Metric>> = BTreeMap::new();
-    for metric in figures {
-        names.entry(metric.name).or_default().push(metric);
-    }
-    for (name, figures) in names {
-        let help = figures[0].help;
-        match name.strip_suffix("_total") {
-            Some(name) => {
-                let family = Family::<Labels, Counter<f64, AtomicU64>>::default();
-                for metric in figures {
-                    family.get_or_create(&metric.labels).inc_by(metric.value);
-                }
-                registry.register(name, help, family);
-            }
-            None => {
-                let family = Family::<Labels, Gauge<f64, AtomicU64>>::default();
-                for metric in figures {
-                    family.get_or_create(&metric.labels).set(metric.value);
-                }
-                registry.register(name, help, family);
-            }
-        }
-    }
-    let mut text = String::new();
-    encode(&mut text, &registry).map_err(|error| ApiError::new(500, error.to_string()))?;
-    Ok(text)
 }
 
-/// Metrics of the store and of this process.
-fn server_metrics(shared: &Shared) -> Vec<Metric> {
-    let stats = shared.store.stats();
-    let cache = shared.store.cache_lookups();
-    let one = |name, help, value: f64| Metric { name, help, labels: Vec::new(), value };
-    let mut figures = vec![
-        one(
+/// Registers the metrics that share a name, and differ only in their labels.
+fn register_family(registry: &mut Registry, metrics: &[Metric]) {
+    let Metric { name, help, .. } = metrics[0];
+    // The encoder appends `_total` to the name of a counter again.
+    if let Some(name) = name.strip_suffix("_total") {
+        let family = Family::<Labels, Counter<f64, AtomicU64>>::default();
+        for metric in metrics {
+            family.get_or_create(&metric.labels).inc_by(metric.value);
+        }
+        registry.register(name, help, family);
+    } else {
+        let family = Family::<Labels, Gauge<f64, AtomicU64>>::default();
+        for metric in metrics {
+            family.get_or_create(&metric.labels).set(metric.value);
+        }
+        registry.register(name, help, family);
+    }
+}
+
+/// A caller with a restricted scope sees totals and its own topics, and learns nothing about other
+/// tables.
+fn is_visible_to(caller: &Caller, metric: &Metric) -> bool {
+    caller.reads_all()
+        || metric.labels.is_empty()
+        || metric.labels.iter().any(|(label, value)| label == TOPIC_LABEL && caller.may_read(value))
+}
+
+fn current_metrics(context: &ServerContext) -> Vec<Metric> {
+    let stats = context.store.stats();
+    let mut metrics = server_metrics(context, &stats);
+    metrics.extend(host_metrics(context));
+    metrics.extend(topic_metrics(&stats));
+    if let Some(cluster) = context.store.replicator().and_then(|replicator| replicator.condition())
+    {
+        metrics.extend(cluster_metrics(&cluster));
+    }
+    if let Some(alerting) = &context.embedding.alerting {
+        metrics.extend(alerting.metrics());
+    }
+    metrics.extend(context.options.figures.get());
+    metrics
+}
+
+fn unlabelled(name: &'static str, help: &'static str, value: f64) -> Metric {
+    Metric { name, help, labels: Vec::new(), value }
+}
+
+fn server_metrics(context: &ServerContext, stats: &StoreStats) -> Vec<Metric> {
+    let cache = context.store.cache_lookups();
+    vec![
+        unlabelled(
             "uptime_seconds",
             "Time since the server started",
-            shared.counts.since.elapsed().as_secs_f64(),
+            context.metrics.started.elapsed().as_secs_f64(),
         ),
-        one("rows", "Rows in tables, excluding topic samples", stats.rows as f64),
-        one("tables", "Number of tables", shared.store.catalog().tables.len() as f64),
-        one("samples_total", "Samples recorded since the server started", stats.samples as f64),
-        one(
+        unlabelled("rows", "Rows in tables, excluding topic samples", stats.rows as f64),
+        unlabelled("tables", "Number of tables", context.store.catalog().tables.len() as f64),
+        unlabelled(
+            "samples_total",
+            "Samples recorded since the server started",
+            stats.samples as f64,
+        ),
+        unlabelled(
             "sample_bytes_total",
             "Payload bytes recorded since the server started",
             stats.bytes_in as f64,
         ),
-        one("lag", "Samples and batches that are not on disk yet", stats.lag as f64),
-        one(
+        unlabelled("lag", "Samples and batches that are not on disk yet", stats.lag as f64),
+        unlabelled(
             "waiting_bytes",
             "Bytes of samples buffered in memory until they fill a block",
             stats.unsealed_bytes as f64,
         ),
-        one(
+        unlabelled(
             "deferred_bytes",
             "Bytes of samples that are stored uncompressed and wait for compaction",
-            shared.store.deferred_compression().waiting_bytes as f64,
+            context.store.deferred_compression().waiting_bytes as f64,
         ),
-        one(
+        unlabelled(
             "compressed_later_bytes_total",
             "Bytes of such samples that compaction has compressed",
-            shared.store.deferred_compression().done_bytes as f64,
+            context.store.deferred_compression().done_bytes as f64,
         ),
-        one(
+        unlabelled(
             "damaged_files",
             "Files in which the scrub has found damage",
-            shared.store.damage().len() as f64,
+            context.store.damage().len() as f64,
         ),
-        one("queries_running", "Queries that are running", shared.running.running_count() as f64),
-        one(
+        unlabelled(
+            "queries_running",
+            "Queries that are running",
+            context.query_registry.running_count() as f64,
+        ),
+        unlabelled(
             "slow_queries_total",
             "Queries that were logged as slow",
-            shared.running.slow_count() as f64,
+            context.query_registry.slow_count() as f64,
         ),
-        one("cache_hits_total", "Columns that were read from the cache", cache.hits as f64),
-        one("cache_misses_total", "Columns that had to be decoded", cache.misses as f64),
-        one("data_files", "Files of rows and samples", shared.store.data_file_count() as f64),
-        one("disk_bytes", "Size of the recording", stats.bytes_on_disk as f64),
-        one(
+        unlabelled("cache_hits_total", "Columns that were read from the cache", cache.hits as f64),
+        unlabelled("cache_misses_total", "Columns that had to be decoded", cache.misses as f64),
+        unlabelled(
+            "data_files",
+            "Files of rows and samples",
+            context.store.data_file_count() as f64,
+        ),
+        unlabelled("disk_bytes", "Size of the recording", stats.bytes_on_disk as f64),
+        unlabelled(
             "refusing",
             "1 while it accepts no writes",
             f64::from(u8::from(stats.refusal.is_some())),
         ),
-        one(
+        unlabelled(
             "subscribers",
             "Clients subscribed to topics and tables",
-            shared.hub.subscribers() as f64,
+            context.live_hub.subscribers() as f64,
         ),
-    ];
-    if let Ok(disk) = rustix::fs::statvfs(shared.store.dir()) {
+    ]
+}
+
+/// What the operating system reports. A value that cannot be read is left out.
+fn host_metrics(context: &ServerContext) -> Vec<Metric> {
+    let mut metrics = Vec::new();
+    if let Ok(disk) = rustix::fs::statvfs(context.store.dir()) {
         let free = disk.f_bavail as f64 * disk.f_frsize as f64;
-        figures.push(one("disk_free_bytes", "Free disk space", free));
+        metrics.push(unlabelled("disk_free_bytes", "Free disk space", free));
     }
     if let Some(kilobytes) = resident_kilobytes() {
-        figures.push(one("memory_bytes", "Resident memory of this process", kilobytes * 1024.0));
+        metrics.push(unlabelled(
+            "memory_bytes",
+            "Resident memory of this process",
+            kilobytes * 1024.0,
+        ));
     }
+    metrics
+}
+
+fn topic_metrics(stats: &StoreStats) -> Vec<Metric> {
+    let mut metrics = Vec::new();
     for topic in stats.topics.iter().take(MAX_TOPICS) {
         let labels = vec![(TOPIC_LABEL.to_owned(), topic.name.clone())];
-        let of = |name, help, value: u64| Metric {
+        let of_topic = |name, help, value: u64| Metric {
             name,
             help,
             labels: labels.clone(),
             value: value as f64,
         };
-        figures.push(of(
+        metrics.push(of_topic(
             "topic_samples_total",
             "Samples recorded per topic since the server started",
             topic.samples,
         ));
-        figures.push(of(
+        metrics.push(of_topic(
             "topic_bytes_total",
             "Payload bytes recorded per topic since the server started",
             topic.bytes_in,
         ));
     }
-    figures
+    metrics
 }
 
 fn cluster_metrics(cluster: &ClusterCondition) -> Vec<Metric> {
-    let one = |name, help, value: f64| Metric { name, help, labels: Vec::new(), value };
-    let mut figures = vec![
-        one("cluster_has_leader", "1 while it knows its group's leader", cluster.has_leader.into()),
-        one("cluster_is_leader", "1 while it leads its group", cluster.is_leader.into()),
-        one("cluster_voters", "Recorders that count for its group's quorum", cluster.voters as f64),
-        one("cluster_reachable_voters", "Voters that respond", cluster.reachable_voters as f64),
-        one("cluster_entries_behind", "Log entries not applied yet", cluster.entries_behind as f64),
+    let mut metrics = vec![
+        unlabelled(
+            "cluster_has_leader",
+            "1 while it knows its group's leader",
+            cluster.has_leader.into(),
+        ),
+        unlabelled("cluster_is_leader", "1 while it leads its group", cluster.is_leader.into()),
+        unlabelled(
+            "cluster_voters",
+            "Recorders that count for its group's quorum",
+            cluster.voters as f64,
+        ),
+        unlabelled(
+            "cluster_reachable_voters",
+            "Voters that respond",
+            cluster.reachable_voters as f64,
+        ),
+        unlabelled(
+            "cluster_entries_behind",
+            "Log entries not applied yet",
+            cluster.entries_behind as f64,
+        ),
     ];
     for (group, is_up) in &cluster.other_groups {
         let labels = vec![("group".to_owned(), group.clone())];
         let help = "1 while a majority of another group responds";
-        figures.push(Metric { labels, ..one("cluster_group_up", help, (*is_up).into()) });
+        metrics.push(Metric { labels, ..unlabelled("cluster_group_up", help, (*is_up).into()) });
     }
-    figures
+    metrics
 }
 
 fn resident_kilobytes() -> Option<f64> {

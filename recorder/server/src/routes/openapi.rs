@@ -1,14 +1,16 @@
-//! The OpenAPI document, generated from the handlers.
+//! Serves the descriptions of the API: the OpenAPI document, which is generated from the handlers,
+//! and the Protobuf files of the gRPC service.
 
 use std::collections::BTreeMap;
 
 use axum::Router;
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use bytes::Bytes;
 use utoipa::openapi::{Content, RefOr, Response, ResponseBuilder};
 use utoipa::{IntoResponses, OpenApi};
 
-use crate::response::{ApiError, Body, typed};
+use crate::api_error::ApiError;
+use crate::response::{self, ResponseBody};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -22,7 +24,7 @@ use crate::response::{ApiError, Body, typed};
         (name = "server", description = "Health and metrics."),
     )
 )]
-struct Head;
+struct DocumentHead;
 
 /// The error responses that most routes have.
 impl IntoResponses for ApiError {
@@ -37,20 +39,24 @@ impl IntoResponses for ApiError {
 
 /// The document without its paths.
 pub fn head() -> utoipa::openapi::OpenApi {
-    Head::openapi()
+    DocumentHead::openapi()
 }
 
-pub fn router(api: &utoipa::openapi::OpenApi) -> Router {
+pub fn router(document: &utoipa::openapi::OpenApi) -> Router {
     // A document built from attributes always serialises.
-    let json = Bytes::from(api.to_pretty_json().unwrap_or_default());
-    let proto = |text: &'static str| {
-        move || async move { typed(Body::Whole(Some(text.into())), "text/plain; charset=utf-8") }
-    };
+    let json = Bytes::from(document.to_pretty_json().unwrap_or_default());
+    let service = include_str!("../../tidewire.proto");
+    let points = include_str!("../../../points/points.proto");
+    let plain_text = "text/plain; charset=utf-8";
     Router::new()
-        .route(
-            "/openapi.json",
-            get(move || async move { typed(Body::Whole(Some(json)), "application/json") }),
-        )
-        .route("/tidewire.proto", get(proto(include_str!("../../tidewire.proto"))))
-        .route("/points.proto", get(proto(include_str!("../../../points/points.proto"))))
+        .route("/openapi.json", fixed_file(json, "application/json"))
+        .route("/tidewire.proto", fixed_file(service.into(), plain_text))
+        .route("/points.proto", fixed_file(points.into(), plain_text))
+}
+
+fn fixed_file(content: Bytes, media_type: &'static str) -> MethodRouter {
+    get(move || async move {
+        let body = ResponseBody::whole(content);
+        response::with_content_type(body, media_type)
+    })
 }

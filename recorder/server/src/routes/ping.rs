@@ -2,12 +2,12 @@
 
 use axum::response::Response;
 
-use crate::response::done;
+use crate::response;
 
 /// Reports that the server is running.
 ///
 /// Clients check the status, and the version header that every response has.
 #[utoipa::path(get, path = "/ping", tag = "server", operation_id = "ping", responses((status = 204, description = "The server is running.")))]
 pub async fn get() -> Response {
-    done()
+    response::no_content()
 }

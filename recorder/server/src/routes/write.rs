@@ -3,13 +3,11 @@
 use axum::extract::Request;
 use axum::response::Response;
 use tidewire_points::Format;
-use tidewire_store::Store;
 
-use super::destination::Destination;
-use super::write_path::WriteContext;
-use crate::auth::{Authorized, Caller, Write};
+use crate::api_error::ApiError;
+use crate::auth::{Authorized, Write};
 use crate::request::Parameters;
-use crate::response::ApiError;
+use crate::write_path::{DestinationName, PointWriter, precision_nanos};
 
 /// Writes line protocol.
 ///
@@ -28,31 +26,15 @@ use crate::response::ApiError;
     responses((status = 204, description = "All points are on disk."), ApiError)
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let unit = unit(parameters.get("precision").unwrap_or("ns"))?;
+    let unit_ns = precision_nanos(parameters.get("precision").unwrap_or("ns"))?;
     check_consistency(&parameters)?;
-    let intake = WriteContext::new(caller, &parameters, &request)?;
-    let dest = move |store: &Store, caller: &Caller| Destination::find(store, caller, &parameters);
-    intake.take(&shared, request, dest, Format::Lines, unit).await?.reply()
-}
-
-/// The length of a `precision` unit in nanoseconds.
-pub fn unit(precision: &str) -> Result<i64, ApiError> {
-    Ok(match precision {
-        "n" | "ns" | "nanosecond" => 1,
-        "u" | "us" | "µ" | "µs" | "microsecond" => 1_000,
-        "ms" | "millisecond" => 1_000_000,
-        "s" | "second" => 1_000_000_000,
-        "m" => 60_000_000_000,
-        "h" => 3_600_000_000_000,
-        other => {
-            let text = format!("there is no precision {other:?}: write ns, us, ms, s, m or h");
-            return Err(ApiError::new(400, text));
-        }
-    })
+    let destination = DestinationName::existing(&parameters);
+    let writer = PointWriter::new(caller, destination, &parameters, &request)?;
+    writer.write_request(&context, request, Format::Lines, unit_ns).await?.respond()
 }
 
 /// The parameter `consistency` is validated, and otherwise ignored.

@@ -1,7 +1,7 @@
 //! Results in the types that Grafana's InfluxDB data source reads.
 //!
-//! It leaves a column of any other type empty, takes every timestamp for nanoseconds, and appends the elements of a list as if they were
-//! rows (`pkg/influxdb/fsql/arrow.go` in its source).
+//! It leaves a column of any other type empty, takes every timestamp for nanoseconds, and appends
+//! the elements of a list as if they were rows (`pkg/influxdb/fsql/arrow.go` in its source).
 
 use std::sync::Arc;
 
@@ -15,7 +15,8 @@ use tidewire_query::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeU
 use tidewire_query::arrow::error::ArrowError;
 use tidewire_query::arrow::util::display::{ArrayFormatter, FormatOptions};
 
-/// Whether a request looks like one of Grafana, which does not name itself: it has the header `database`, and comes from Go's gRPC.
+/// Whether a request looks like one of Grafana, which does not name itself: it has the header
+/// `database`, and comes from Go's gRPC.
 pub(super) fn is_sender(headers: &HeaderMap) -> bool {
     let agent = headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
     headers.contains_key("database") && agent.is_some_and(|agent| agent.contains("grpc-go/"))

@@ -79,7 +79,8 @@ fn quoted_type(name: &str, data_type: XdbcDataType, prefix: &str) -> XdbcTypeInf
     }
 }
 
-/// The columns of `GetPrimaryKeys`. It has no rows: tags can be NULL, and rows of topics and event tables can have equal times.
+/// The columns of `GetPrimaryKeys`. It has no rows: tags can be NULL, and rows of topics and event
+/// tables can have equal times.
 pub(super) fn primary_keys() -> SchemaRef {
     Arc::new(Schema::new(vec![
         Field::new("catalog_name", DataType::Utf8, true),

@@ -1,4 +1,5 @@
-//! The parameters of queries over Flight.
+//! Reads the values for the parameters of a query over Flight. Whichever way a client sends them,
+//! they become a batch with one row, and a column for each parameter.
 
 use std::sync::Arc;
 
@@ -13,16 +14,22 @@ use tidewire_query::arrow::array::{
 use tidewire_query::arrow::datatypes::Schema;
 use tonic::Status;
 
-/// The values that a client binds.
+use super::invalid_argument;
+
+/// Reads the values that a Flight SQL client binds to a prepared statement.
 pub(super) async fn one_row(data: PeekableFlightDataStream) -> Result<RecordBatch, Status> {
     // The first message may have only the descriptor.
     let data = data.try_filter(|message| future::ready(!message.data_header.is_empty()));
     let batches = FlightRecordBatchStream::new_from_flight_data(data.map_err(Into::into));
     let mut batches = batches.try_filter(|batch| future::ready(batch.num_rows() > 0));
-    match (batches.try_next().await?, batches.try_next().await?) {
-        (_, Some(_)) => Err(Status::invalid_argument("a query takes one row of parameters")),
-        (Some(row), None) => without_unions(row),
-        (None, None) => Ok(RecordBatch::new_empty(Schema::empty().into())),
+
+    let first = batches.try_next().await?;
+    if batches.try_next().await?.is_some() {
+        return Err(Status::invalid_argument("a query takes one row of parameters"));
+    }
+    match first {
+        Some(row) => without_unions(row),
+        None => Ok(RecordBatch::new_empty(Schema::empty().into())),
     }
 }
 
@@ -36,32 +43,34 @@ fn without_unions(row: RecordBatch) -> Result<RecordBatch, Status> {
         let value = column.as_union_opt().map_or_else(|| column.clone(), |union| union.value(0));
         (field.name(), value, true)
     });
-    RecordBatch::try_from_iter_with_nullable(columns)
-        .map_err(|error| Status::invalid_argument(error.to_string()))
+    RecordBatch::try_from_iter_with_nullable(columns).map_err(invalid_argument)
 }
 
 /// The `params` of an InfluxDB 3 client.
-pub(super) fn of_json(values: &Map<String, Value>) -> Result<RecordBatch, Status> {
-    let column = |(name, value): (&String, &Value)| {
-        let column: ArrayRef = match value {
-            Value::Null => Arc::new(NullArray::new(1)),
-            Value::Bool(value) => Arc::new(BooleanArray::from(vec![*value])),
-            Value::Number(number) if number.is_i64() => {
-                Arc::new(Int64Array::from(vec![number.as_i64()]))
-            }
-            Value::Number(number) if number.is_u64() => {
-                Arc::new(UInt64Array::from(vec![number.as_u64()]))
-            }
-            Value::Number(number) => Arc::new(Float64Array::from(vec![number.as_f64()])),
-            Value::String(text) => Arc::new(StringArray::from(vec![text.as_str()])),
-            _ => {
-                return Err(Status::invalid_argument(format!(
-                    "the parameter {name} is not a number, string, boolean or null"
-                )));
-            }
+pub(super) fn from_json(values: &Map<String, Value>) -> Result<RecordBatch, Status> {
+    let mut columns = Vec::new();
+    for (name, value) in values {
+        let Some(column) = single_value_column(value) else {
+            let text = format!("the parameter {name} is not a number, string, boolean or null");
+            return Err(Status::invalid_argument(text));
         };
-        Ok((name.clone(), column))
-    };
-    let columns = values.iter().map(column).collect::<Result<Vec<_>, _>>()?;
-    RecordBatch::try_from_iter(columns).map_err(|error| Status::invalid_argument(error.to_string()))
+        columns.push((name, column));
+    }
+    RecordBatch::try_from_iter(columns).map_err(invalid_argument)
+}
+
+fn single_value_column(value: &Value) -> Option<ArrayRef> {
+    Some(match value {
+        Value::Null => Arc::new(NullArray::new(1)),
+        Value::Bool(value) => Arc::new(BooleanArray::from(vec![*value])),
+        Value::Number(number) if number.is_i64() => {
+            Arc::new(Int64Array::from(vec![number.as_i64()]))
+        }
+        Value::Number(number) if number.is_u64() => {
+            Arc::new(UInt64Array::from(vec![number.as_u64()]))
+        }
+        Value::Number(number) => Arc::new(Float64Array::from(vec![number.as_f64()])),
+        Value::String(text) => Arc::new(StringArray::from(vec![text.as_str()])),
+        Value::Array(_) | Value::Object(_) => return None,
+    })
 }

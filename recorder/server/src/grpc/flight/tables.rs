@@ -8,7 +8,7 @@ use tidewire_query::arrow::datatypes::{Schema, SchemaRef};
 use tidewire_text::quote_identifier;
 use tonic::Status;
 
-use super::{Sql, failed};
+use super::{FlightSqlHandler, internal};
 
 pub(super) const CATALOG: &str = "recording";
 pub(super) const TABLE_TYPE: &str = "TABLE";
@@ -17,17 +17,18 @@ const SCHEMAS: &str = "SELECT schema_name FROM information_schema.schemata";
 const TABLES: &str = "SELECT table_name FROM information_schema.tables \
                       WHERE table_schema <> 'information_schema'";
 
-impl Sql {
+impl FlightSqlHandler {
     /// The name of the one schema.
     pub(super) async fn schema_name(&self, scope: &ReadScope) -> Result<String, Status> {
         let name = self.query_strings(SCHEMAS, scope).await?.pop();
         name.ok_or_else(|| Status::internal("the recording has no schema"))
     }
 
-    /// The tables that a request asks for, in two batches: the one that has the very name of the pattern, and the others.
+    /// The tables that a request asks for, in two batches: the one that has the very name of the
+    /// pattern, and the others.
     ///
-    /// SQLAlchemy passes a table's name as the pattern, and takes the first row. In the order of names, it would get the columns of
-    /// `plant/pump` for `plant_pump`.
+    /// SQLAlchemy passes a table's name as the pattern, and takes the first row. In the order of
+    /// names, it would get the columns of `plant/pump` for `plant_pump`.
     pub(super) async fn tables(
         &self,
         mut query: CommandGetTables,
@@ -61,19 +62,19 @@ impl Sql {
     /// Runs a query and returns one string for each row.
     async fn query_strings(&self, sql: &str, scope: &ReadScope) -> Result<Vec<String>, Status> {
         let mut rows = self.start(sql, scope).await?;
-        let mut all = Vec::new();
+        let mut strings = Vec::new();
         while let Some(batch) = rows.next().await? {
             let texts = batch.column(0).as_string::<i32>();
-            all.extend(texts.iter().flatten().map(str::to_owned));
+            strings.extend(texts.iter().flatten().map(str::to_owned));
         }
-        Ok(all)
+        Ok(strings)
     }
 }
 
 /// The names that are `LIKE` a pattern, or equal to it: one with a backslash is not like itself.
 fn matching(names: Vec<String>, pattern: &str) -> Result<Vec<String>, Status> {
     let is_like = like(&StringArray::from_iter_values(&names), &StringArray::new_scalar(pattern));
-    let is_like = is_like.map_err(|error| failed(&error))?;
+    let is_like = is_like.map_err(internal)?;
     let names = names.into_iter().zip(is_like.values());
     Ok(names.filter(|(name, is_like)| *is_like || name == pattern).map(|(name, _)| name).collect())
 }

@@ -1,4 +1,7 @@
-//! `/query`: InfluxQL, compatible with InfluxDB 1, or in a JSON object.
+//! `/query`: runs InfluxQL, compatible with InfluxDB 1.
+//!
+//! A request may have several statements. All are parsed and authorized before the first one runs.
+//! After that, a statement that fails has its error in place of its result, under status 200.
 
 mod budget;
 mod output;
@@ -8,8 +11,7 @@ use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::response::Response;
-use hyper::header::{ACCEPT_ENCODING, CONTENT_TYPE};
-use hyper::{HeaderMap, Method};
+use hyper::Method;
 use serde::Deserialize;
 use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::Effect;
@@ -17,12 +19,13 @@ use tidewire_influxql::{QueryError, Statement, parse_with};
 use tidewire_query::ReadScope;
 use tidewire_query::influxql::{DAMAGE, Stopped};
 
-use super::Shared;
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, PerRequest, Permission};
-use crate::request::Parameters;
-use crate::response::ApiError;
-use budget::Budget;
-use output::{Output, ResultSink};
+use crate::context::ServerContext;
+use crate::query_registry::Cancellation;
+use crate::request::{Parameters, accepts_gzip, content_type, parse_json};
+use budget::ResponseBudget;
+use output::{OutputOptions, ResultSink};
 
 /// The query as a JSON object.
 #[derive(Deserialize, utoipa::ToSchema)]
@@ -55,11 +58,11 @@ pub struct QueryBody {
     )
 )]
 pub async fn get(
-    Authorized { shared, caller, .. }: Authorized<PerRequest>,
+    Authorized { context, caller, .. }: Authorized<PerRequest>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    result(shared, caller, parameters, request).await
+    execute(context, caller, parameters, request).await
 }
 
 /// Runs InfluxQL statements, including those that change databases and tables.
@@ -72,108 +75,118 @@ pub async fn get(
     )
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<PerRequest>,
+    Authorized { context, caller, .. }: Authorized<PerRequest>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    result(shared, caller, parameters, request).await
+    execute(context, caller, parameters, request).await
 }
 
 /// Runs all statements of a request.
-async fn result(
-    shared: Arc<Shared>,
+async fn execute(
+    context: Arc<ServerContext>,
     caller: Caller,
     mut parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let reads_only = matches!(*request.method(), Method::GET | Method::HEAD);
-    let compressed = accepts_gzip(request.headers());
-    let mut kind = content_type(request.headers());
-    if !reads_only {
-        let body = shared.receive(request).await?.whole()?;
-        // No form begins like this, and many clients do not set the JSON content type.
-        if body.trim_ascii_start().starts_with(b"{") {
-            "application/json".clone_into(&mut kind);
-        }
-        match kind.as_str() {
-            // InfluxDB clients also send this content type, with the query in the URL.
-            _ if body.is_empty() => {}
-            "application/json" => {
-                let query_body: QueryBody = serde_json::from_slice(&body).map_err(|error| {
-                    let example = r#"{"query": "SELECT mean(value) FROM cpu_usage"}"#;
-                    ApiError::new(400, format!("{error}; send an object such as {example}"))
-                })?;
-                parameters.set("q", query_body.query);
-                if let Some(database) = query_body.database {
-                    parameters.set("db", database);
-                }
-            }
-            "application/vnd.influxql" => {
-                parameters.set("q", String::from_utf8_lossy(&body).into_owned());
-            }
-            "application/x-www-form-urlencoded" => parameters.add_form(&body),
-            _ => {}
-        }
+    let is_read_only = matches!(*request.method(), Method::GET | Method::HEAD);
+    let accepts_gzip = accepts_gzip(request.headers());
+    if !is_read_only {
+        let media_type = content_type(request.headers());
+        let body = context.read_whole_body(request).await?;
+        add_body_parameters(&mut parameters, &media_type, &body)?;
     }
-    let statements = read(&parameters)?;
-    let mut runs = Vec::with_capacity(statements.len());
-    for statement in &statements {
-        let keywords = match statement.effect() {
-            Effect::Read => None,
-            Effect::CreateDatabase(_) => Some("CREATE DATABASE"),
-            Effect::Alter(keywords) => Some(keywords),
-        };
-        if let Some(keywords) = keywords.filter(|_| reads_only) {
-            return Err(ApiError::method(
-                "POST",
-                format!("GET is read-only: send `{keywords}` with POST"),
-            ));
+
+    let mut statements = Vec::new();
+    for statement in parse_statements(&parameters)? {
+        if is_read_only {
+            require_read_only(statement.effect())?;
         }
-        runs.push(authorize(&shared, &caller, statement.effect())?);
+        let action = authorize(&context, &caller, statement.effect())?;
+        statements.push((statement, action));
     }
-    let output = Output::new(&parameters, compressed)?;
-    let permit = shared.admit_query().await?;
-    let cancel_on_drop = shared.register_query("influxql", parameters.get("q").unwrap_or_default());
-    let (here, cancellation, scope) =
-        (shared.clone(), cancel_on_drop.cancellation(), caller.read_scope());
-    let scope = scope.deleting_in(parameters.get("rp")).partial(parameters.is_on("partial"));
-    let is_chunked = output.chunk.is_some();
-    let ask = move |take: &mut ResultSink<'_>| {
-        let mut budget = Budget::new(&here.options);
-        for (statement, runs) in statements.iter().zip(runs) {
-            let stop = || cancellation.is_cancelled();
-            let result = match runs {
-                false => Ok(QueryResult::default()),
-                true if stop() => Err(QueryError::Read(Stopped.into())),
-                true => here.influx.run_for(
-                    statement,
-                    parameters.get("db"),
-                    &budget.options(),
-                    &scope,
-                    &stop,
-                ),
+    let output = OutputOptions::new(&parameters, accepts_gzip)?;
+
+    let permit = context.admit_query().await?;
+    let query = context.register_query("influxql", parameters.get("q").unwrap_or_default());
+    let scope =
+        caller.read_scope().deleting_in(parameters.get("rp")).partial(parameters.is_on("partial"));
+    let job = InfluxQlJob {
+        context,
+        statements,
+        database: parameters.get("db").map(str::to_owned),
+        scope,
+        cancellation: query.cancellation(),
+        is_chunked: output.chunk_rows.is_some(),
+    };
+
+    if let Some(chunk_rows) = output.chunk_rows {
+        let (response, documents) = output.stream(chunk_rows, query);
+        // The job is not awaited: it goes on in the background, and fills the response's body.
+        drop(permit.run_blocking(move || documents.send(move |sink| job.run(sink))));
+        return Ok(response);
+    }
+    permit.run_blocking(move || output.whole(move |sink| job.run(sink))).await?
+}
+
+/// What to do with a statement that has passed authorization.
+enum StatementAction {
+    Run,
+    /// It would change nothing, so it gets an empty result without running.
+    Skip,
+}
+
+/// The blocking part of a request.
+struct InfluxQlJob {
+    context: Arc<ServerContext>,
+    statements: Vec<(Statement, StatementAction)>,
+    database: Option<String>,
+    scope: ReadScope,
+    cancellation: Cancellation,
+    is_chunked: bool,
+}
+
+impl InfluxQlJob {
+    fn run(self, sink: &mut ResultSink<'_>) {
+        let mut budget = ResponseBudget::new(&self.context.options);
+        for (statement, action) in &self.statements {
+            let result = match action {
+                StatementAction::Run => self.run_statement(statement, &mut budget),
+                StatementAction::Skip => Ok(QueryResult::default()),
             };
-            let result = result.and_then(|result| require_whole(result, &scope));
-            if !take(result.and_then(|result| budget.spend(result))) {
+            let wants_more = sink(result);
+            if !wants_more {
                 break;
             }
             // Results that are already sent take no memory.
-            if is_chunked {
-                budget = Budget::new(&here.options);
+            if self.is_chunked {
+                budget = ResponseBudget::new(&self.context.options);
             }
         }
-    };
-    if let Some(rows) = output.chunk {
-        let (reply, documents) = output.stream(rows, cancel_on_drop);
-        drop(permit.work(move || documents.send(ask)));
-        return Ok(reply);
     }
-    let reply = permit.work(move || output.whole(ask)).await?;
-    drop(cancel_on_drop);
-    reply
+
+    fn run_statement(
+        &self,
+        statement: &Statement,
+        budget: &mut ResponseBudget,
+    ) -> Result<QueryResult, QueryError> {
+        let is_cancelled = || self.cancellation.is_cancelled();
+        if is_cancelled() {
+            return Err(QueryError::Read(Stopped.into()));
+        }
+        let result = self.context.influx.run_for(
+            statement,
+            self.database.as_deref(),
+            &budget.options(),
+            &self.scope,
+            &is_cancelled,
+        )?;
+        budget.spend(require_whole(result, &self.scope)?)
+    }
 }
 
-/// Most clients ignore the warnings of a result, so missing data is an error unless the client has allowed it.
+/// Most clients ignore the warnings of a result, so missing data is an error unless the client has
+/// allowed it.
 fn require_whole(result: QueryResult, scope: &ReadScope) -> Result<QueryResult, QueryError> {
     match result.warnings.iter().find(|warning| warning.starts_with(DAMAGE)) {
         Some(damage) if !scope.is_partial() => Err(QueryError::Read(damage.as_str().into())),
@@ -181,28 +194,77 @@ fn require_whole(result: QueryResult, scope: &ReadScope) -> Result<QueryResult, 
     }
 }
 
-/// Status 403 unless the caller may run the statement. Otherwise returns whether there is anything to do.
-fn authorize(shared: &Shared, caller: &Caller, effect: Effect<'_>) -> Result<bool, ApiError> {
+/// Fails with status 405 for a statement that changes anything.
+fn require_read_only(effect: Effect<'_>) -> Result<(), ApiError> {
+    let keywords = match effect {
+        Effect::Read => return Ok(()),
+        Effect::CreateDatabase(_) => "CREATE DATABASE",
+        Effect::Alter(keywords) => keywords,
+    };
+    let text = format!("GET is read-only: send `{keywords}` with POST");
+    Err(ApiError::method_not_allowed("POST", text))
+}
+
+/// Fails with status 403 unless the caller may send a statement with this effect.
+fn authorize(
+    context: &ServerContext,
+    caller: &Caller,
+    effect: Effect<'_>,
+) -> Result<StatementAction, ApiError> {
     let permission = match effect {
         Effect::Read => Permission::Read,
         Effect::Alter(keywords) => Permission::Admin(keywords),
-        Effect::CreateDatabase(name) => match caller.authorize(Permission::CreateDatabase(name)) {
-            Ok(()) => return Ok(true),
-            // Clients routinely create the database that they use, even if it exists.
-            Err(refusal) => {
-                let catalog = shared.store.catalog();
-                let writes = caller.authorize(Permission::WriteInto(name)).is_ok();
-                let knows = writes && catalog.databases.contains_key(name)
-                    || shared.sees_database(caller, name)?;
-                return if knows { Ok(false) } else { Err(refusal) };
-            }
-        },
+        Effect::CreateDatabase(name) => Permission::CreateDatabase(name),
     };
-    caller.authorize(permission).map(|()| true)
+    let Err(refusal) = caller.authorize(permission) else { return Ok(StatementAction::Run) };
+
+    // Clients routinely create the database that they use, even if it exists.
+    if let Permission::CreateDatabase(name) = permission
+        && exists_for(context, caller, name)?
+    {
+        return Ok(StatementAction::Skip);
+    }
+    Err(refusal)
+}
+
+/// Whether a database exists, and the caller may know that.
+fn exists_for(context: &ServerContext, caller: &Caller, database: &str) -> Result<bool, ApiError> {
+    let may_write = caller.authorize(Permission::WriteInto(database)).is_ok();
+    if may_write && context.store.catalog().databases.contains_key(database) {
+        return Ok(true);
+    }
+    context.sees_database(caller, database)
+}
+
+/// Turns the body of a `POST` into parameters, which override those of the URL.
+fn add_body_parameters(
+    parameters: &mut Parameters,
+    media_type: &str,
+    body: &[u8],
+) -> Result<(), ApiError> {
+    // InfluxDB clients also name a content type for an empty body, with the query in the URL.
+    if body.is_empty() {
+        return Ok(());
+    }
+
+    // No form begins with a brace, and many clients do not set the JSON content type.
+    if media_type == "application/json" || body.trim_ascii_start().starts_with(b"{") {
+        let example = r#"{"query": "SELECT mean(value) FROM cpu_usage"}"#;
+        let QueryBody { query, database } = parse_json(body, example)?;
+        parameters.set("q", query);
+        if let Some(database) = database {
+            parameters.set("db", database);
+        }
+    } else if media_type == "application/vnd.influxql" {
+        parameters.set("q", String::from_utf8_lossy(body).into_owned());
+    } else if media_type == "application/x-www-form-urlencoded" {
+        parameters.add_form(body);
+    }
+    Ok(())
 }
 
 /// Parses the statements, and applies the request's parameters to them.
-fn read(parameters: &Parameters) -> Result<Vec<Statement>, ApiError> {
+fn parse_statements(parameters: &Parameters) -> Result<Vec<Statement>, ApiError> {
     let Some(text) = parameters.get("q") else {
         let text = "missing required parameter \"q\": the query, such as \
                     q=SELECT mean(value) FROM cpu_usage";
@@ -212,22 +274,9 @@ fn read(parameters: &Parameters) -> Result<Vec<Statement>, ApiError> {
     let values = parameters.get("params").unwrap_or("{}").parse().map_err(invalid)?;
     let mut statements = parse_with(text, &values).map_err(invalid)?;
     if let Some(policy) = parameters.get("rp") {
-        statements.iter_mut().for_each(|statement| policy::set(statement, policy));
+        for statement in &mut statements {
+            policy::set_default(statement, policy);
+        }
     }
     Ok(statements)
-}
-
-/// The media type without parameters such as `; charset=utf-8`.
-pub fn content_type(headers: &HeaderMap) -> String {
-    let value = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    let value = value.and_then(|value| value.split(';').next()).unwrap_or_default();
-    value.trim().to_ascii_lowercase()
-}
-
-pub fn accepts_gzip(headers: &HeaderMap) -> bool {
-    let values = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
-    let is_refused =
-        |way: &str| way.split_once("q=").is_some_and(|(_, q)| q.parse() == Ok(0.0_f32));
-    let mut ways = values.flat_map(|value| value.split(',')).map(str::trim);
-    ways.any(|way| way.starts_with("gzip") && !is_refused(way))
 }

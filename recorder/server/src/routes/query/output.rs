@@ -1,4 +1,8 @@
 //! Writes InfluxQL results as JSON: whole or chunked, optionally indented and compressed.
+//!
+//! A chunked response is a sequence of JSON *documents*, each with a limited number of rows. In
+//! both forms the caller passes a function `execute`, which runs the statements and gives each
+//! result to a [`ResultSink`].
 
 use std::io::Write;
 
@@ -10,9 +14,10 @@ use tidewire_influxql::QueryError;
 use tidewire_influxql::result::{Epoch, QueryResult, chunks, json};
 use tokio::sync::mpsc::{Sender, channel};
 
-use crate::query_registry::CancelOnDrop;
+use crate::api_error::ApiError;
+use crate::query_registry::RegisteredQuery;
 use crate::request::Parameters;
-use crate::response::{self, ApiError, Body, MIN_COMPRESSED_BYTES};
+use crate::response::{self, MIN_COMPRESSED_BYTES, ResponseBody};
 
 /// Longer documents are not indented: that takes ten times their memory.
 const MAX_PRETTY_BYTES: usize = 16 << 20;
@@ -24,29 +29,25 @@ pub type ResultSink<'t> = dyn FnMut(Result<QueryResult, QueryError>) -> bool + '
 
 /// The output options of a request.
 #[derive(Clone, Debug)]
-pub struct Output {
+pub struct OutputOptions {
+    /// How times are written.
     epoch: Epoch,
     /// Rows per document, if the response is chunked.
-    pub chunk: Option<usize>,
+    pub chunk_rows: Option<usize>,
     pretty: bool,
-    compressed: bool,
+    accepts_gzip: bool,
 }
 
-impl Output {
-    /// From the parameters; `compressed` if the client accepts gzip.
-    pub fn new(parameters: &Parameters, compressed: bool) -> Result<Self, ApiError> {
-        let invalid = |text: String| ApiError::new(400, text);
-        let size = parameters.get("chunk_size").map(|size| {
-            let rows = size.parse().ok().filter(|rows| *rows > 0);
-            rows.ok_or_else(|| invalid(format!("chunk_size is {size:?}: write 1 or more rows")))
-        });
-        let size = size.transpose()?.unwrap_or(DEFAULT_CHUNK_ROWS);
-        let epoch = parameters.get("epoch").unwrap_or_default().parse();
+impl OutputOptions {
+    /// Reads the parameters `chunked`, `chunk_size`, `epoch` and `pretty`.
+    pub fn new(parameters: &Parameters, accepts_gzip: bool) -> Result<Self, ApiError> {
+        let chunk_rows = chunk_size(parameters)?;
+        let epoch = parameters.get("epoch").unwrap_or_default();
         Ok(Self {
-            epoch: epoch.map_err(|error: QueryError| invalid(error.to_string()))?,
-            chunk: parameters.is_on("chunked").then_some(size),
+            epoch: epoch.parse::<Epoch>().map_err(ApiError::bad_request)?,
+            chunk_rows: parameters.is_on("chunked").then_some(chunk_rows),
             pretty: parameters.is_on("pretty"),
-            compressed,
+            accepts_gzip,
         })
     }
 
@@ -57,42 +58,51 @@ impl Output {
             results.push(result);
             true
         });
-        let unavailable = |result: &Result<_, _>| match result {
-            Err(QueryError::Read(error) | QueryError::Write(error)) => {
-                ApiError::unavailable(&**error)
+        for result in &results {
+            if let Err(QueryError::Read(error) | QueryError::Write(error)) = result
+                && let Some(unavailable) = ApiError::unavailable(&**error)
+            {
+                return Err(unavailable);
             }
-            _ => None,
-        };
-        if let Some(problem) = results.iter().find_map(unavailable) {
-            return Err(problem);
         }
-        let mut text = self.text(json(&results, self.epoch));
-        let compressed = self.compressed && text.len() > MIN_COMPRESSED_BYTES;
-        if compressed {
+
+        let mut text = self.finish_document(json(&results, self.epoch));
+        let is_gzip = self.accepts_gzip && text.len() > MIN_COMPRESSED_BYTES;
+        if is_gzip {
             let mut compressor = compressor();
-            let done = compressor.write_all(&text).and_then(|()| compressor.finish());
-            text = done.map_err(|error| ApiError::new(500, error.to_string()))?;
+            compressor.write_all(&text).map_err(ApiError::internal)?;
+            text = compressor.finish().map_err(ApiError::internal)?;
         }
-        Ok(response::json(Body::Whole(Some(text.into())), compressed))
+        Ok(response::encoded_json(ResponseBody::whole(text), is_gzip))
     }
 
-    /// A streamed response, whose documents are written by [`Documents::send`].
-    pub fn stream(&self, limit: usize, query: CancelOnDrop) -> (Response, Documents) {
+    /// A streamed response, whose documents are written by [`DocumentSender::send`].
+    pub fn stream(&self, chunk_rows: usize, query: RegisteredQuery) -> (Response, DocumentSender) {
         let (sender, body) = channel(4);
-        let reply =
-            response::json(Body::Chunks { chunks: body, _query: Some(query) }, self.compressed);
-        (reply, Documents { output: self.clone(), limit, sender })
+        let response = response::encoded_json(
+            ResponseBody::Chunks { chunks: body, _query: Some(query) },
+            self.accepts_gzip,
+        );
+        (response, DocumentSender { output: self.clone(), chunk_rows, sender })
     }
 
     /// The final bytes of a document, with a line feed.
-    fn text(&self, mut json: Vec<u8>) -> Vec<u8> {
+    fn finish_document(&self, mut json: Vec<u8>) -> Vec<u8> {
         if self.pretty && json.len() <= MAX_PRETTY_BYTES {
-            let tidy = serde_json::from_slice::<serde_json::Value>(&json)
+            let indented = serde_json::from_slice::<serde_json::Value>(&json)
                 .and_then(|value| serde_json::to_vec_pretty(&value));
-            json = tidy.unwrap_or(json);
+            json = indented.unwrap_or(json);
         }
         json.push(b'\n');
         json
+    }
+}
+
+fn chunk_size(parameters: &Parameters) -> Result<usize, ApiError> {
+    let Some(size) = parameters.get("chunk_size") else { return Ok(DEFAULT_CHUNK_ROWS) };
+    match size.parse() {
+        Ok(rows @ 1..) => Ok(rows),
+        _ => Err(ApiError::new(400, format!("chunk_size is {size:?}: write 1 or more rows"))),
     }
 }
 
@@ -102,32 +112,36 @@ fn compressor() -> GzEncoder<Vec<u8>> {
 
 /// The sending side of a chunked response.
 #[derive(Debug)]
-pub struct Documents {
-    output: Output,
+pub struct DocumentSender {
+    output: OutputOptions,
     /// Rows per document.
-    limit: usize,
+    chunk_rows: usize,
     sender: Sender<std::io::Result<Bytes>>,
 }
 
-impl Documents {
+impl DocumentSender {
     /// Sends each document as it is written. Stops early if the client disconnects.
     pub fn send(self, execute: impl FnOnce(&mut ResultSink<'_>)) {
-        let Self { output, limit, sender } = self;
-        let mut compressor = output.compressed.then(compressor);
-        let mut number = 0;
+        let Self { output, chunk_rows, sender } = self;
+        let mut compressor = output.accepts_gzip.then(compressor);
+        let mut statement_id = 0;
         execute(&mut |result| {
-            let mut documents = chunks(number, &result, output.epoch, limit);
-            number += 1;
-            documents.all(|document| {
-                let mut text = output.text(document);
+            let documents = chunks(statement_id, &result, output.epoch, chunk_rows);
+            statement_id += 1;
+            for document in documents {
+                let mut text = output.finish_document(document);
                 if let Some(compressor) = &mut compressor {
                     // Writing to memory does not fail.
                     let _ = compressor.write_all(&text).and_then(|()| compressor.flush());
                     text = std::mem::take(compressor.get_mut());
                 }
-                sender.blocking_send(Ok(text.into())).is_ok()
-            })
+                if sender.blocking_send(Ok(text.into())).is_err() {
+                    return false;
+                }
+            }
+            true
         });
+
         if let Some(Ok(end)) = compressor.map(GzEncoder::finish) {
             let _ = sender.blocking_send(Ok(end.into()));
         }

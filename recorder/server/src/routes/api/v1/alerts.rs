@@ -1,11 +1,14 @@
 //! `/api/v1/alerts`: the alert rules that the server evaluates, their alerts, and silences.
+//!
+//! A *silence* holds back the notifications of some alerts for a time. Rules and silences are saved
+//! among the recording's documents, and after each change they are passed to the evaluator,
+//! [`Alerting`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::response::Response;
-use hyper::header::IF_NONE_MATCH;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::json;
@@ -13,12 +16,13 @@ use tidewire_store::store::now_ns;
 use tidewire_text::duration::{parse_duration, saturating_nanos};
 
 use crate::alerting::{self, Alerting, Silence};
+use crate::api_error::ApiError;
 use crate::auth::authorization::AlertAdmin;
 use crate::auth::{Authorized, Caller, Read, Write};
+use crate::context::ServerContext;
 use crate::documents::{Collection, Documents};
-use crate::request::Parameters;
-use crate::response::{self, ApiError};
-use crate::routes::Shared;
+use crate::request::{Parameters, must_be_new, parse_json};
+use crate::response;
 
 const MAX_BODY_BYTES: usize = 64 << 10;
 
@@ -31,22 +35,22 @@ const ALERT_TABLE: &str = "alert";
     responses((status = 200, description = "An object with `rules`, `alerts`, `history`, `silences` and `receivers`.", content_type = "application/json"), ApiError)
 )]
 pub async fn get(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
 ) -> Result<Response, ApiError> {
     if !caller.reads_all() {
-        return Err(ApiError::new(
-            403,
-            "alerts may concern any table: listing them requires a token that reads all",
-        ));
+        let text = "alerts may concern any table: listing them requires a token that reads all";
+        return Err(ApiError::new(403, text));
     }
-    let alerting = alerting_of(&shared)?;
-    let documents = Documents::of(shared.store.dir());
+
+    let alerting = evaluator(&context)?;
+    let documents = context.documents();
     let mut silences =
-        shared.queries.acquire().await?.work(move || alerting::silences(&documents)).await??;
+        context.query_limiter.run_blocking(move || alerting::silences(&documents)).await??;
     silences.retain(|silence| !has_ended(silence));
+
     let mut overview = alerting.overview();
     overview["silences"] = json!(silences);
-    Ok(response::value(&overview))
+    Ok(response::json(&overview))
 }
 
 /// Saves an alert rule in the recording, and starts to evaluate it.
@@ -60,24 +64,24 @@ pub async fn get(
     responses((status = 204, description = "It is saved."), ApiError)
 )]
 pub async fn put_rule(
-    Authorized { shared, .. }: Authorized<AlertAdmin>,
+    Authorized { context, .. }: Authorized<AlertAdmin>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
     let name = parameters.file_name("pump-hot")?.to_owned();
-    let must_be_new = request.headers().get(IF_NONE_MATCH).is_some_and(|tags| tags == "*");
-    let yaml = body_text(&shared, request).await?;
+    let must_be_new = must_be_new(request.headers());
+    let yaml = body_text(&context, request).await?;
+
     let save = move |documents: &Documents, alerting: &dyn Alerting| {
-        alerting.check(&name, &yaml).map_err(|error| ApiError::new(400, error.to_string()))?;
+        alerting.check(&name, &yaml).map_err(ApiError::bad_request)?;
         if must_be_new && documents.get(Collection::AlertRules, &name)?.is_some() {
-            return Err(ApiError::new(
-                412,
-                format!("there is a rule {name:?} already: choose another name"),
-            ));
+            let text = format!("there is a rule {name:?} already: choose another name");
+            return Err(ApiError::new(412, text));
         }
         documents.save(Collection::AlertRules, &name, &yaml)
     };
-    change(&shared, save).await.map(|()| response::done())
+    change_and_reload(&context, save).await?;
+    Ok(response::no_content())
 }
 
 /// Deletes a saved alert rule, and withdraws its alerts.
@@ -87,16 +91,20 @@ pub async fn put_rule(
     responses((status = 204, description = "It is deleted."), ApiError)
 )]
 pub async fn delete_rule(
-    Authorized { shared, .. }: Authorized<AlertAdmin>,
+    Authorized { context, .. }: Authorized<AlertAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let name = parameters.file_name("pump-hot")?.to_owned();
     let unknown =
         format!("there is no saved rule {name:?}; a rule from the server's file is removed there");
-    let existed =
-        change(&shared, move |documents, _| documents.delete(Collection::AlertRules, &name))
-            .await?;
-    existed.then(response::done).ok_or_else(|| ApiError::new(404, unknown))
+    let existed = change_and_reload(&context, move |documents, _| {
+        documents.delete(Collection::AlertRules, &name)
+    })
+    .await?;
+    if !existed {
+        return Err(ApiError::new(404, unknown));
+    }
+    Ok(response::no_content())
 }
 
 #[derive(Deserialize, utoipa::ToSchema)]
@@ -118,19 +126,21 @@ pub struct NewSilence {
     responses((status = 200, description = "The silence, with its `id` and `until`.", content_type = "application/json"), ApiError)
 )]
 pub async fn post_silence(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    may_silence(&caller)?;
-    let silence = parse_silence(&body_text(&shared, request).await?)?;
+    authorize_silencing(&caller)?;
+    let silence = parse_silence(&body_text(&context, request).await?)?;
+
     let save = move |documents: &Documents, _: &dyn Alerting| {
+        // Ended silences are removed here, since they count towards the collection's limit.
         for ended in alerting::silences(documents)?.into_iter().filter(has_ended) {
             documents.delete(Collection::Silences, &ended.id)?;
         }
         documents.save(Collection::Silences, &silence.id, &json!(silence).to_string())?;
-        Ok(response::value(&silence))
+        Ok(response::json(&silence))
     };
-    change(&shared, save).await
+    change_and_reload(&context, save).await
 }
 
 /// Ends a silence.
@@ -140,16 +150,20 @@ pub async fn post_silence(
     responses((status = 204, description = "It has ended."), ApiError)
 )]
 pub async fn delete_silence(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    may_silence(&caller)?;
+    authorize_silencing(&caller)?;
     let id = parameters.get("id").unwrap_or_default().to_owned();
-    let existed =
-        change(&shared, move |documents, _| documents.delete(Collection::Silences, &id)).await?;
-    existed.then(response::done).ok_or_else(|| {
-        ApiError::new(404, "there is no silence with this `id`: GET /api/v1/alerts lists them")
+    let existed = change_and_reload(&context, move |documents, _| {
+        documents.delete(Collection::Silences, &id)
     })
+    .await?;
+    if !existed {
+        let text = "there is no silence with this `id`: GET /api/v1/alerts lists them";
+        return Err(ApiError::new(404, text));
+    }
+    Ok(response::no_content())
 }
 
 /// Sends a test notification by e-mail, to Slack, to Teams and to the webhooks.
@@ -157,46 +171,47 @@ pub async fn delete_silence(
     post, path = "/api/v1/alerts/test", tag = "server", operation_id = "test_receivers",
     responses((status = 204, description = "It is queued. GET /api/v1/alerts shows whether it arrives."), ApiError)
 )]
-pub async fn test(Authorized { shared, .. }: Authorized<AlertAdmin>) -> Result<Response, ApiError> {
-    alerting_of(&shared)?.send_test();
-    Ok(response::done())
+pub async fn test(
+    Authorized { context, .. }: Authorized<AlertAdmin>,
+) -> Result<Response, ApiError> {
+    evaluator(&context)?.send_test();
+    Ok(response::no_content())
 }
 
-fn alerting_of(shared: &Shared) -> Result<Arc<dyn Alerting>, ApiError> {
-    shared.embedding.alerting.clone().ok_or_else(|| {
+fn evaluator(context: &ServerContext) -> Result<Arc<dyn Alerting>, ApiError> {
+    context.embedding.alerting.clone().ok_or_else(|| {
         ApiError::new(404, "this server evaluates no alert rules; `tidewire serve` does")
     })
 }
 
-/// Makes one change at a time, and passes the new state on.
-async fn change<T: Send + 'static>(
-    shared: &Shared,
+/// Changes the saved rules or silences, and passes the new state to the evaluator. Changes take
+/// turns, so that what one has checked still holds when it saves.
+async fn change_and_reload<T: Send + 'static>(
+    context: &ServerContext,
     change: impl FnOnce(&Documents, &dyn Alerting) -> Result<T, ApiError> + Send + 'static,
 ) -> Result<T, ApiError> {
     static CHANGING: Mutex<()> = Mutex::new(());
-    let alerting = alerting_of(shared)?;
-    let documents = Documents::of(shared.store.dir());
+    let alerting = evaluator(context)?;
+    let documents = context.documents();
     let work = move || {
         let _changing = CHANGING.lock();
         let result = change(&documents, &*alerting)?;
         alerting::reload(&documents, &*alerting)?;
         Ok(result)
     };
-    shared.writes.acquire().await?.work(work).await?
+    context.write_limiter.run_blocking(work).await?
 }
 
-async fn body_text(shared: &Shared, request: Request) -> Result<String, ApiError> {
-    let body = shared.receive(request).await?.whole()?;
+async fn body_text(context: &ServerContext, request: Request) -> Result<String, ApiError> {
+    let body = context.read_whole_body(request).await?;
     if body.len() > MAX_BODY_BYTES {
-        return Err(ApiError::new(
-            413,
-            format!("a rule or silence has at most {MAX_BODY_BYTES} bytes"),
-        ));
+        let text = format!("a rule or silence has at most {MAX_BODY_BYTES} bytes");
+        return Err(ApiError::new(413, text));
     }
     String::from_utf8(body.to_vec()).map_err(|_| ApiError::new(400, "the body must be UTF-8 text"))
 }
 
-fn may_silence(caller: &Caller) -> Result<(), ApiError> {
+fn authorize_silencing(caller: &Caller) -> Result<(), ApiError> {
     if caller.may_write(ALERT_TABLE) {
         return Ok(());
     }
@@ -207,16 +222,14 @@ fn may_silence(caller: &Caller) -> Result<(), ApiError> {
 }
 
 fn parse_silence(text: &str) -> Result<Silence, ApiError> {
-    let NewSilence { labels, duration, comment } = serde_json::from_str(text).map_err(|error| {
-        let example = r#"{"labels": {"alertname": "pump-hot"}, "for": "2h"}"#;
-        ApiError::new(400, format!("{error}; send an object such as {example}"))
-    })?;
-    let Some(duration) = parse_duration(&duration).filter(|it| !it.is_zero()) else {
-        return Err(ApiError::new(
-            400,
-            format!("a silence cannot last {duration:?}: write a duration such as 30m, 2h or 7d"),
-        ));
+    let example = r#"{"labels": {"alertname": "pump-hot"}, "for": "2h"}"#;
+    let NewSilence { labels, duration, comment } = parse_json(text.as_bytes(), example)?;
+    let Some(duration) = parse_duration(&duration).filter(|duration| !duration.is_zero()) else {
+        let text =
+            format!("a silence cannot last {duration:?}: write a duration such as 30m, 2h or 7d");
+        return Err(ApiError::new(400, text));
     };
+
     let now = now_ns();
     Ok(Silence {
         id: format!("{now:x}"),

@@ -1,4 +1,7 @@
 //! `/api/v1/annotations`: notes on a time or a range, which charts show.
+//!
+//! Each is saved as JSON among the recording's documents. A caller has the same access to an
+//! annotation as to its table.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -9,10 +12,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tidewire_text::hex;
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, Read, Write};
 use crate::documents::{Collection, Documents};
-use crate::request::Parameters;
-use crate::response::{self, ApiError};
+use crate::request::{Parameters, parse_json};
+use crate::response;
 
 const MAX_BODY_BYTES: usize = 8 << 10;
 
@@ -55,10 +59,8 @@ impl Annotation {
             let text = format!("an annotation has at most {MAX_BODY_BYTES} bytes: shorten it");
             return Err(ApiError::new(413, text));
         }
-        let annotation: Self = serde_json::from_slice(body).map_err(|error| {
-            let example = r#"{"text": "New bearing", "from": 1777636800000000, "table": "pump"}"#;
-            ApiError::new(400, format!("{error}; send an object such as {example}"))
-        })?;
+        let example = r#"{"text": "New bearing", "from": 1777636800000000, "table": "pump"}"#;
+        let annotation: Self = parse_json(body, example)?;
         match annotation.problem() {
             Some(problem) => Err(ApiError::new(400, problem)),
             None => Ok(annotation),
@@ -114,11 +116,11 @@ impl Annotation {
     responses((status = 200, description = "An object with `annotations`.", content_type = "application/json"), ApiError)
 )]
 pub async fn get(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let (from, to) = parameters.time_range()?;
-    let documents = Documents::of(shared.store.dir());
+    let documents = context.documents();
     let list = move || {
         let mut found = Vec::new();
         for (id, text) in documents.all(Collection::Annotations)? {
@@ -130,10 +132,10 @@ pub async fn get(
                 found.push(StoredAnnotation { id, annotation });
             }
         }
-        found.sort_by_key(|it| Reverse(it.annotation.from));
-        Ok(response::value(&json!({ "annotations": found })))
+        found.sort_by_key(|stored| Reverse(stored.annotation.from));
+        Ok(response::json(&json!({ "annotations": found })))
     };
-    shared.queries.acquire().await?.work(list).await?
+    context.query_limiter.run_blocking(list).await?
 }
 
 /// Adds an annotation.
@@ -143,14 +145,14 @@ pub async fn get(
     responses((status = 200, description = "The annotation with its `id`.", content_type = "application/json"), ApiError)
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let annotation = Annotation::parse(&shared.receive(request).await?.whole()?)?;
+    let annotation = Annotation::parse(&context.read_whole_body(request).await?)?;
     annotation.authorize_change(&caller)?;
-    let documents = Documents::of(shared.store.dir());
+    let documents = context.documents();
     let id = hex(&rand::random::<[u8; 8]>());
-    shared.writes.acquire().await?.work(move || save(&documents, id, annotation)).await?
+    context.write_limiter.run_blocking(move || save(&documents, id, annotation)).await?
 }
 
 /// Replaces an annotation.
@@ -161,18 +163,18 @@ pub async fn post(
     responses((status = 200, description = "The annotation with its `id`.", content_type = "application/json"), ApiError)
 )]
 pub async fn put(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let annotation = Annotation::parse(&shared.receive(request).await?.whole()?)?;
+    let annotation = Annotation::parse(&context.read_whole_body(request).await?)?;
     annotation.authorize_change(&caller)?;
-    let documents = Documents::of(shared.store.dir());
+    let documents = context.documents();
     let replace = move || {
         let id = changeable_id(&documents, &parameters, &caller)?;
         save(&documents, id, annotation)
     };
-    shared.writes.acquire().await?.work(replace).await?
+    context.write_limiter.run_blocking(replace).await?
 }
 
 /// Deletes an annotation.
@@ -182,21 +184,21 @@ pub async fn put(
     responses((status = 204, description = "It is deleted."), ApiError)
 )]
 pub async fn delete(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let documents = Documents::of(shared.store.dir());
+    let documents = context.documents();
     let delete = move || {
         let id = changeable_id(&documents, &parameters, &caller)?;
         documents.delete(Collection::Annotations, &id)?;
-        Ok(response::done())
+        Ok(response::no_content())
     };
-    shared.writes.acquire().await?.work(delete).await?
+    context.write_limiter.run_blocking(delete).await?
 }
 
 fn save(documents: &Documents, id: String, annotation: Annotation) -> Result<Response, ApiError> {
     documents.save(Collection::Annotations, &id, &json!(annotation).to_string())?;
-    Ok(response::value(&StoredAnnotation { id, annotation }))
+    Ok(response::json(&StoredAnnotation { id, annotation }))
 }
 
 /// The parameter `id`, if that annotation exists and the caller may change it.
@@ -207,10 +209,13 @@ fn changeable_id(
 ) -> Result<String, ApiError> {
     let id =
         parameters.get("id").ok_or_else(|| ApiError::new(400, "the id is missing: add ?id=ID"))?;
+
     let text = documents.get(Collection::Annotations, id)?;
     let stored = text.and_then(|text| serde_json::from_str::<Annotation>(&text).ok());
+
     // A refusal would name the table, so a hidden annotation counts as missing.
-    let Some(stored) = stored.filter(|it| it.is_visible_to(caller) || it.is_writable_by(caller))
+    let Some(stored) =
+        stored.filter(|stored| stored.is_visible_to(caller) || stored.is_writable_by(caller))
     else {
         return Err(ApiError::new(404, "there is no annotation with this id: GET lists them"));
     };

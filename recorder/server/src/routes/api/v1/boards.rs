@@ -1,16 +1,19 @@
-//! `/api/v1/boards`: the dashboard's boards.
+//! `/api/v1/boards`: lists, parses, saves and deletes the dashboard's boards, which are YAML texts.
+//!
+//! A board is a file in the folder of `--boards`, or is saved in the recording. A file hides a
+//! saved board of the same name.
 
 use axum::extract::Request;
 use axum::response::Response;
-use hyper::header::IF_NONE_MATCH;
 use parking_lot::Mutex;
 use tidewire_yaml::Source;
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, BoardAdmin, Caller, Read};
-use crate::boards::{self, Board, Entry, SavedBoards, folder};
-use crate::request::{Parameters, RequestBody};
-use crate::response::{self, ApiError};
-use crate::routes::Shared;
+use crate::boards::{self, Board, NamedBoard, SavedBoards, folder};
+use crate::context::ServerContext;
+use crate::request::{Parameters, RequestBody, must_be_new};
+use crate::response;
 
 /// Makes the check of `If-None-Match` and the change one step.
 static CHANGING: Mutex<()> = Mutex::new(());
@@ -25,30 +28,11 @@ static CHANGING: Mutex<()> = Mutex::new(());
     )
 )]
 pub async fn get(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
 ) -> Result<Response, ApiError> {
-    let (here, own) = (shared.clone(), caller.clone());
-    let read = tokio::task::spawn_blocking(move || {
-        let folder = here.options.boards.as_deref();
-        let mut all = folder.map(folder::all).transpose()?.unwrap_or_default();
-        let mut saved = SavedBoards::of(here.store.dir()).all()?;
-        saved.retain(|entry| all.iter().all(|file| file.name != entry.name));
-        all.extend(saved);
-        all.sort_by(|one, other| one.name.cmp(&other.name));
-        if all.is_empty() {
-            return Ok(all);
-        }
-        let has_topic = topic_lookup(&here, &own);
-        all.iter_mut().filter_map(|it| it.board.as_mut()).for_each(|it| it.resolve(&has_topic));
-        Ok::<_, ApiError>(all)
-    });
-    let mut all = read.await.map_err(|error| ApiError::new(500, error.to_string()))??;
-    if !caller.reads_all() {
-        all.retain_mut(|entry| {
-            entry.board.as_mut().is_some_and(|it| it.narrow(|table| caller.may_read(table)))
-        });
-    }
-    Ok(response::value(&all))
+    let task = tokio::task::spawn_blocking(move || list_boards(&context, &caller));
+    let boards = task.await.map_err(ApiError::internal)??;
+    Ok(response::json(&boards))
 }
 
 /// Parses a board in YAML without storing it.
@@ -62,17 +46,17 @@ pub async fn get(
     )
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let received = shared.receive(request).await?;
-    let here = shared.clone();
-    let read = move || {
-        let (mut board, _) = parse(received, "board")?;
-        board.resolve(topic_lookup(&here, &caller));
-        Ok(response::value(&board))
+    let body = context.read_body(request).await?;
+    let permit = context.query_limiter.acquire().await?;
+    let job = move || {
+        let mut board = parse("board", &board_text(body)?)?;
+        board.resolve_ros_names(topic_lookup(&context, &caller));
+        Ok(response::json(&board))
     };
-    shared.queries.acquire().await?.work(read).await?
+    permit.run_blocking(job).await?
 }
 
 /// Saves a board: in the boards folder if the server has one, else in the recording.
@@ -86,33 +70,22 @@ pub async fn post(
     responses((status = 200, description = "An object with `name` and `board`.", content_type = "application/json"), ApiError)
 )]
 pub async fn put(
-    Authorized { shared, caller, .. }: Authorized<BoardAdmin>,
+    Authorized { context, caller, .. }: Authorized<BoardAdmin>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
     let name = parameters.file_name("pumps")?.to_owned();
-    let must_be_new = request.headers().get(IF_NONE_MATCH).is_some_and(|tags| tags == "*");
-    let received = shared.receive(request).await?;
-    let permit = shared.writes.acquire().await?;
+    let must_be_new = must_be_new(request.headers());
+    let body = context.read_body(request).await?;
+    let permit = context.write_limiter.acquire().await?;
     let save = move || {
-        let (mut board, text) = parse(received, &name)?;
-        let (folder, saved) =
-            (shared.options.boards.as_deref(), SavedBoards::of(shared.store.dir()));
-        let changing = CHANGING.lock();
-        let is_file = || folder.is_some_and(|it| !folder::files(it, &name).is_empty());
-        if must_be_new && (is_file() || saved.has(&name)?) {
-            let text = format!("there is a board {name:?} already: choose another name");
-            return Err(ApiError::new(412, text));
-        }
-        match folder {
-            Some(folder) => folder::save(folder, &name, &text)?,
-            None => saved.save(&name, &text)?,
-        }
-        drop(changing);
-        board.resolve(topic_lookup(&shared, &caller));
-        Ok(response::value(&Entry::new(&name, Ok(board))))
+        let text = board_text(body)?;
+        let mut board = parse(&name, &text)?;
+        save_board(&context, &name, &text, must_be_new)?;
+        board.resolve_ros_names(topic_lookup(&context, &caller));
+        Ok(response::json(&NamedBoard::new(&name, Ok(board))))
     };
-    permit.work(save).await?
+    permit.run_blocking(save).await?
 }
 
 /// Deletes a board.
@@ -122,41 +95,103 @@ pub async fn put(
     responses((status = 204, description = "It is deleted."), ApiError)
 )]
 pub async fn delete(
-    Authorized { shared, .. }: Authorized<BoardAdmin>,
+    Authorized { context, .. }: Authorized<BoardAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let name = parameters.file_name("pumps")?.to_owned();
-    let permit = shared.writes.acquire().await?;
+    let permit = context.write_limiter.acquire().await?;
     let delete = move || {
-        let _changing = CHANGING.lock();
-        let folder = shared.options.boards.as_deref();
-        let was_file = folder.map_or(Ok(false), |it| folder::delete(it, &name))?;
-        if SavedBoards::of(shared.store.dir()).delete(&name)? || was_file {
-            return Ok(response::done());
+        if delete_board(&context, &name)? {
+            return Ok(response::no_content());
         }
         Err(ApiError::new(404, format!("there is no board {name:?}: GET lists them")))
     };
-    permit.work(delete).await?
+    permit.run_blocking(delete).await?
 }
 
-/// The board in a request, and its text.
-fn parse(received: RequestBody, name: &str) -> Result<(Board, String), ApiError> {
-    let body = received.whole()?;
-    if body.len() > boards::MAX_BOARD_BYTES {
+/// The boards that a caller may see, sorted by name.
+fn list_boards(context: &ServerContext, caller: &Caller) -> Result<Vec<NamedBoard>, ApiError> {
+    let mut boards = match &context.options.boards {
+        Some(folder) => folder::list(folder)?,
+        None => Vec::new(),
+    };
+    let mut saved = SavedBoards::of(context.store.dir()).list()?;
+    saved.retain(|entry| boards.iter().all(|file| file.name != entry.name));
+    boards.extend(saved);
+    boards.sort_by(|one, other| one.name.cmp(&other.name));
+    // This spares a sharded cluster the listing of its topics.
+    if boards.is_empty() {
+        return Ok(boards);
+    }
+
+    let has_topic = topic_lookup(context, caller);
+    for board in boards.iter_mut().filter_map(|entry| entry.board.as_mut()) {
+        board.resolve_ros_names(&has_topic);
+    }
+    if !caller.reads_all() {
+        boards.retain_mut(|entry| match &mut entry.board {
+            Some(board) => board.retain_readable(|table| caller.may_read(table)),
+            // The error of an invalid board quotes its text, which may name any table.
+            None => false,
+        });
+    }
+    Ok(boards)
+}
+
+fn save_board(
+    context: &ServerContext,
+    name: &str,
+    text: &str,
+    must_be_new: bool,
+) -> Result<(), ApiError> {
+    let folder = context.options.boards.as_deref();
+    let saved = SavedBoards::of(context.store.dir());
+
+    let _changing = CHANGING.lock();
+    if must_be_new {
+        let is_file = folder.is_some_and(|folder| !folder::files(folder, name).is_empty());
+        if is_file || saved.has(name)? {
+            let text = format!("there is a board {name:?} already: choose another name");
+            return Err(ApiError::new(412, text));
+        }
+    }
+    match folder {
+        Some(folder) => folder::save(folder, name, text),
+        None => saved.save(name, text),
+    }
+}
+
+/// Deletes a board in both places. Returns whether it existed in either.
+fn delete_board(context: &ServerContext, name: &str) -> Result<bool, ApiError> {
+    let _changing = CHANGING.lock();
+    let was_file = match &context.options.boards {
+        Some(folder) => folder::delete(folder, name)?,
+        None => false,
+    };
+    let was_saved = SavedBoards::of(context.store.dir()).delete(name)?;
+    Ok(was_file || was_saved)
+}
+
+fn board_text(body: RequestBody) -> Result<String, ApiError> {
+    let bytes = body.whole()?;
+    if bytes.len() > boards::MAX_BOARD_BYTES {
         let text = format!("a board has at most {} bytes", boards::MAX_BOARD_BYTES);
         return Err(ApiError::new(413, text));
     }
-    let text = std::str::from_utf8(&body);
-    let text = text.map_err(|_| ApiError::new(400, "a board must be UTF-8 text"))?;
-    let board = boards::parse(&Source::new(&format!("{name}.yaml"), text));
-    Ok((board.map_err(|error| ApiError::new(400, error))?, text.to_owned()))
+    String::from_utf8(bytes.to_vec()).map_err(|_| ApiError::new(400, "a board must be UTF-8 text"))
 }
 
-/// Whether any group has a topic that the caller may read.
-fn topic_lookup(shared: &Shared, caller: &Caller) -> impl Fn(&str) -> bool {
-    let others = shared.sharded_topics();
+fn parse(name: &str, text: &str) -> Result<Board, ApiError> {
+    boards::parse(&Source::new(&format!("{name}.yaml"), text)).map_err(ApiError::bad_request)
+}
+
+/// Returns a test for whether a topic exists, in any group of the cluster, and the caller may read
+/// it.
+fn topic_lookup(context: &ServerContext, caller: &Caller) -> impl Fn(&str) -> bool {
+    let sharded_topics = context.sharded_topics();
     move |name| {
         caller.may_read(name)
-            && (shared.store.has_topic(name) || others.iter().any(|it| it.name == name))
+            && (context.store.has_topic(name)
+                || sharded_topics.iter().any(|topic| topic.name == name))
     }
 }

@@ -1,19 +1,24 @@
-//! `/api/v1/cluster`: membership, groups, and the placement of volumes.
+//! `/api/v1/cluster`: reports and changes the cluster.
+//!
+//! *Recorders* that replicate the same data form a *group*, and a sharded cluster has several
+//! groups. A *volume* is a time range of old data, which only some recorders of its group keep. To
+//! *drain* a recorder or a group is to move its data to the others, and `stay` cancels that.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::response::{IntoResponse, Response};
 use hyper::StatusCode;
-use serde_json::json;
+use serde_json::{Value, json};
 use tidewire_store::replication::shards::GroupChange;
 use tidewire_store::replication::{MembershipError, Placement, PlacementChange, Replicator};
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, ClusterAdmin, Read};
+use crate::context::ServerContext;
 use crate::groups::{Groups, Recorder};
 use crate::request::Parameters;
-use crate::response::{self, ApiError, done};
-use crate::routes::Shared;
+use crate::response;
 
 /// How long one request waits for a comparison of the replicas, and how often it asks.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -27,38 +32,52 @@ const VERIFY_POLL_INTERVAL: Duration = Duration::from_millis(50);
         ApiError,
     )
 )]
-pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response, ApiError> {
-    let Some(peers) = shared.store.replicator() else {
-        return Ok(response::value(&json!({ "recorders": [] })));
+pub async fn get(Authorized { context, .. }: Authorized<Read>) -> Result<Response, ApiError> {
+    let Some(replicator) = context.store.replicator() else {
+        return Ok(response::json(&json!({ "recorders": [] })));
     };
-    let report = move |peers: &dyn Replicator| {
-        let recorders: Vec<Recorder> =
-            peers.members_with_damage().into_iter().map(Into::into).collect();
-        let Placement { copies, after_s, volumes } = peers.shares();
-        let mut all = json!({});
-        let mut group = shared.embedding.group.as_ref().and_then(|name| name.0());
-        if let Some(shards) = shared.store.shards() {
-            // Polling may bring a newer map.
-            let polled = shards.status();
-            match shards.map() {
-                Ok(Some(map)) => {
-                    all = json!(Groups::new(&map, &polled));
-                    group = shards.own_group().map(|own| map.name(own));
-                }
-                Ok(None) => {}
-                Err(error) => all["problem"] = error.to_string().into(),
+    let report =
+        call_cluster(replicator, move |replicator| cluster_report(&context, replicator)).await?;
+    Ok(response::json(&report))
+}
+
+fn cluster_report(context: &ServerContext, replicator: &dyn Replicator) -> Value {
+    let recorders: Vec<Recorder> =
+        replicator.members_with_damage().into_iter().map(Into::into).collect();
+    let Placement { copies, after_s, volumes } = replicator.shares();
+    let mut report = sharding_report(context);
+
+    let mut warnings = context.store.activity().failures();
+    if let Some(condition) = replicator.condition() {
+        warnings.extend(condition.failing_peers);
+    }
+    report["warnings"] = warnings.into();
+    report["recorders"] = json!(recorders);
+    report["copies"] = copies.into();
+    report["after_s"] = after_s.into();
+    report["volumes"] = json!(volumes);
+    report
+}
+
+/// An object with the name of this recorder's `group`, and the state of all groups if there is a
+/// shard map.
+fn sharding_report(context: &ServerContext) -> Value {
+    let mut report = json!({});
+    let mut group = context.embedding.group.as_ref().and_then(|name| name.0());
+    if let Some(shards) = context.store.shards() {
+        // The groups are polled first, since that may bring a newer map.
+        let polled = shards.status();
+        match shards.map() {
+            Ok(Some(map)) => {
+                report = json!(Groups::new(&map, &polled));
+                group = shards.own_group().map(|id| map.name(id));
             }
+            Ok(None) => {}
+            Err(error) => report["problem"] = error.to_string().into(),
         }
-        all["group"] = group.into();
-        let mut warnings = shared.store.activity().failures();
-        warnings.extend(peers.condition().into_iter().flat_map(|it| it.failing_peers));
-        all["warnings"] = warnings.into();
-        all["recorders"] = json!(recorders);
-        (all["copies"], all["after_s"]) = (copies.into(), after_s.into());
-        all["volumes"] = json!(volumes);
-        all
-    };
-    Ok(response::value(&call_cluster(peers, report).await?))
+    }
+    report["group"] = group.into();
+    report
 }
 
 /// Changes the placement of volumes, or drains a group. The data moves in the background.
@@ -83,27 +102,31 @@ pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response
     )
 )]
 pub async fn post(
-    Authorized { shared, .. }: Authorized<ClusterAdmin>,
+    Authorized { context, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let peers = cluster(&shared)?;
+    let replicator = require_cluster(&context)?;
     for (parameter, stays) in [("drain_group", false), ("stay_group", true)] {
         if let Some(name) = parameters.get(parameter).map(str::to_owned) {
-            return change_groups(&shared, GroupChange::Drain { name, stays }).await;
+            return change_groups(&context, GroupChange::Drain { name, stays }).await;
         }
     }
-    let change = arrange(&parameters)?;
-    settle(call_cluster(peers, move |peers| peers.arrange(change)).await?)
+
+    let change = placement_change(&parameters)?;
+    change_response(call_cluster(replicator, move |replicator| replicator.arrange(change)).await?)
 }
 
-fn arrange(parameters: &Parameters) -> Result<PlacementChange, ApiError> {
+fn placement_change(parameters: &Parameters) -> Result<PlacementChange, ApiError> {
     let text = |name: &str| parameters.get(name).map(str::to_owned);
     let copies = parameters.integer("copies")?.map(|copies| copies as usize);
     let after_s = parameters.integer("after")?;
     if let Some(volume) = parameters.integer("lost")? {
         return Ok(PlacementChange::GiveUp { volume });
     }
-    match (text("drain"), text("stay"), parameters.integer("volume")?, text("from"), text("to")) {
+
+    // The parameters of different changes must not be mixed.
+    let volume = parameters.integer("volume")?;
+    match (text("drain"), text("stay"), volume, text("from"), text("to")) {
         (None, None, None, None, None) if copies.is_some() || after_s.is_some() => {
             Ok(PlacementChange::All { copies, after_s })
         }
@@ -118,7 +141,9 @@ fn arrange(parameters: &Parameters) -> Result<PlacementChange, ApiError> {
         }
         _ => Err(ApiError::new(
             400,
-            "specify exactly one of: ?copies=2&after=604800, ?drain=ADDRESS, ?stay=ADDRESS, ?drain_group=NAME, ?stay_group=NAME, ?lost=12, or ?volume=12&from=ADDRESS&to=ADDRESS",
+            "specify exactly one of: ?copies=2&after=604800, ?drain=ADDRESS, ?stay=ADDRESS, \
+             ?drain_group=NAME, ?stay_group=NAME, ?lost=12, or \
+             ?volume=12&from=ADDRESS&to=ADDRESS",
         )),
     }
 }
@@ -134,14 +159,14 @@ fn arrange(parameters: &Parameters) -> Result<PlacementChange, ApiError> {
     )
 )]
 pub async fn delete(
-    Authorized { shared, .. }: Authorized<ClusterAdmin>,
+    Authorized { context, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let peers = cluster(&shared)?;
+    let replicator = require_cluster(&context)?;
     let Some(address) = parameters.get("address").map(str::to_owned) else {
         return Err(ApiError::new(400, "specify the recorder: ?address=127.0.0.1:9003"));
     };
-    settle(call_cluster(peers, move |peers| peers.remove(&address)).await?)
+    change_response(call_cluster(replicator, move |replicator| replicator.remove(&address)).await?)
 }
 
 /// Removes a group of a sharded cluster.
@@ -158,12 +183,12 @@ pub async fn delete(
     )
 )]
 pub async fn delete_group(
-    Authorized { shared, .. }: Authorized<ClusterAdmin>,
+    Authorized { context, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let name = parameters.get("name").map(str::to_owned);
     let name = name.ok_or_else(|| ApiError::new(400, "specify the group: ?name=b"))?;
-    change_groups(&shared, GroupChange::Remove { name, is_lost: parameters.is_on("lost") }).await
+    change_groups(&context, GroupChange::Remove { name, is_lost: parameters.is_on("lost") }).await
 }
 
 /// Has the replicas of each group compare checksums of their rows.
@@ -177,56 +202,54 @@ pub async fn delete_group(
     )
 )]
 pub async fn verify(
-    Authorized { shared, .. }: Authorized<ClusterAdmin>,
+    Authorized { context, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let peers = cluster(&shared)?;
-    // It has 53 bits, which every JSON parser keeps exact.
+    let replicator = require_cluster(&context)?;
+    // A new id has 53 bits, which every JSON parser keeps exact.
     let id = parameters.integer("id")?.unwrap_or_else(|| rand::random::<u64>() >> 11);
     let began = Instant::now();
     while began.elapsed() < VERIFY_TIMEOUT {
-        let polled = call_cluster(peers.clone(), move |peers| peers.compare_replicas(id)).await?;
+        let polled =
+            call_cluster(replicator.clone(), move |replicator| replicator.compare_replicas(id))
+                .await?;
         if let Some(groups) = polled {
             let is_ok = groups.iter().all(|group| group.is_ok());
-            return Ok(response::value(&json!({ "ok": is_ok, "groups": groups })));
+            return Ok(response::json(&json!({ "ok": is_ok, "groups": groups })));
         }
         tokio::time::sleep(VERIFY_POLL_INTERVAL).await;
     }
-    Ok((StatusCode::ACCEPTED, response::value(&json!({ "id": id }))).into_response())
+    Ok((StatusCode::ACCEPTED, response::json(&json!({ "id": id }))).into_response())
 }
 
-async fn change_groups(shared: &Shared, change: GroupChange) -> Result<Response, ApiError> {
-    let Some(shards) = shared.store.shards() else {
+async fn change_groups(context: &ServerContext, change: GroupChange) -> Result<Response, ApiError> {
+    let Some(shards) = context.store.shards() else {
         let text =
             "the cluster has only one group: a recorder with --join and --group adds another";
         return Err(ApiError::new(409, text));
     };
-    settle(call_cluster(cluster(shared)?, move |_| shards.change(change)).await?)
+    change_response(call_cluster(require_cluster(context)?, move |_| shards.change(change)).await?)
 }
 
-fn cluster(shared: &Shared) -> Result<Arc<dyn Replicator>, ApiError> {
-    shared.store.replicator().ok_or_else(|| ApiError::new(409, "this server is not in a cluster"))
+fn require_cluster(context: &ServerContext) -> Result<Arc<dyn Replicator>, ApiError> {
+    context.store.replicator().ok_or_else(|| ApiError::new(409, "this server is not in a cluster"))
 }
 
-fn settle(changed: Result<(), MembershipError>) -> Result<Response, ApiError> {
-    match changed {
-        Ok(()) => Ok(done()),
-        Err(error) => {
-            let status = match error {
-                MembershipError::Unknown { .. } => 404,
-                MembershipError::Runs(_) | MembershipError::Impossible(_) => 409,
-                _ => 503,
-            };
-            Err(ApiError::new(status, error.to_string()))
-        }
-    }
+fn change_response(changed: Result<(), MembershipError>) -> Result<Response, ApiError> {
+    let Err(error) = changed else { return Ok(response::no_content()) };
+    let status = match error {
+        MembershipError::Unknown { .. } => 404,
+        MembershipError::Runs(_) | MembershipError::Impossible(_) => 409,
+        _ => 503,
+    };
+    Err(ApiError::new(status, error.to_string()))
 }
 
 /// Runs on a blocking thread: the peers may be slow to respond.
 async fn call_cluster<T: Send + 'static>(
-    peers: Arc<dyn Replicator>,
-    ask: impl FnOnce(&dyn Replicator) -> T + Send + 'static,
+    replicator: Arc<dyn Replicator>,
+    call: impl FnOnce(&dyn Replicator) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
-    let asked = tokio::task::spawn_blocking(move || ask(&*peers));
-    asked.await.map_err(|error| ApiError::new(500, error.to_string()))
+    let task = tokio::task::spawn_blocking(move || call(&*replicator));
+    task.await.map_err(ApiError::internal)
 }

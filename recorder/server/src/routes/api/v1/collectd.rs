@@ -1,15 +1,19 @@
 //! `/api/v1/collectd`: the JSON of collectd's plugin `write_http`.
+//!
+//! Each value list becomes a row in the table of its plugin, with a field for each data source.
 
 use axum::extract::Request;
 use axum::response::Response;
 use serde::Deserialize;
-use tidewire_store::{Batch, Kind, Store, Value};
+use tidewire_store::{Batch, Kind, Value};
 
-use crate::auth::{Authorized, Caller, Write};
+use crate::api_error::ApiError;
+use crate::auth::{Authorized, Write};
 use crate::request::Parameters;
-use crate::response::ApiError;
-use crate::routes::destination::Destination;
-use crate::routes::write_path::WriteContext;
+use crate::write_path::{Destination, DestinationName, PointWriter};
+
+/// A greater time would soon overflow 64-bit nanoseconds.
+const MAX_MILLISECONDS: f64 = 9.2e12;
 
 /// Values that a plugin of collectd has read together.
 #[derive(Deserialize, utoipa::ToSchema)]
@@ -37,46 +41,53 @@ pub struct ValueList {
     responses((status = 204, description = "All values are on disk."), ApiError)
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let intake = WriteContext::new(caller, &parameters, &request)?;
-    let body = shared.receive(request).await?.whole()?;
+    let destination = DestinationName::bucket(parameters.get("db"));
+    let writer = PointWriter::new(caller, destination, &parameters, &request)?;
+
+    let body = context.read_whole_body(request).await?;
     let lists: Vec<ValueList> = serde_json::from_slice(&body).map_err(|error| {
         let text = format!("{error}; set `Format \"JSON\"` in collectd's write_http");
         ApiError::new(400, text)
     })?;
-    if let Some(at) = lists.iter().position(|list| list.time_ns().is_none()) {
-        let text = format!("`[{at}].time`: expected seconds since 1970, within 292 years of it");
+    if let Some(index) = lists.iter().position(|list| list.time_ns().is_none()) {
+        let text = format!("`[{index}].time`: expected seconds since 1970, within 292 years of it");
         return Err(ApiError::new(400, text));
     }
-    let dest = move |store: &Store, caller: &Caller| {
-        Destination::bucket(store, caller, parameters.get("db"))
+
+    let fill = move |batch: &mut Batch, destination: &Destination| {
+        let mut rows = 0;
+        for list in &lists {
+            rows += list.add(batch, destination);
+        }
+        rows
     };
-    let fill = move |batch: &mut Batch, dest: &Destination| {
-        lists.iter().map(|list| list.add(batch, dest)).sum()
-    };
-    intake.write_rows(&shared, dest, fill).await?.reply()
+    writer.write_rows(&context, fill).await?.respond()
 }
 
 impl ValueList {
     /// The time rounded to milliseconds, the precision that the float has.
     fn time_ns(&self) -> Option<i64> {
         let milliseconds = (self.time * 1e3).round();
-        (milliseconds.abs() < 9.2e12).then(|| milliseconds as i64 * 1_000_000)
+        (milliseconds.abs() < MAX_MILLISECONDS).then(|| milliseconds as i64 * 1_000_000)
     }
 
-    /// Adds the rows to a batch, and returns their number.
-    fn add(&self, batch: &mut Batch, dest: &Destination) -> u64 {
+    /// Adds the list's row to a batch, unless it has no value or no plugin. Returns the number of
+    /// rows added.
+    fn add(&self, batch: &mut Batch, destination: &Destination) -> u64 {
         let named = self.dsnames.iter().zip(&self.values);
-        let known: Vec<(&str, f64)> =
+        let fields: Vec<(&str, f64)> =
             named.filter_map(|(name, value)| Some((name.as_str(), (*value)?))).collect();
-        if known.is_empty() || self.plugin.is_empty() {
+        if fields.is_empty() || self.plugin.is_empty() {
             return 0;
         }
-        let rows = batch.rows(&dest.table(&self.plugin));
-        for (name, value) in known {
+
+        let rows = batch.rows(&destination.table(&self.plugin));
+        for (name, value) in fields {
+            // The name `time` belongs to the timestamp.
             let column = rows.column(if name == "time" { "time_" } else { name }, Kind::Float);
             rows.set(column, Value::Float(value));
         }

@@ -3,12 +3,14 @@
 use axum::response::Response;
 use serde::Serialize;
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Read};
 use crate::bus::Graph;
-use crate::response::{self, ApiError};
+use crate::response;
 
 #[derive(Serialize)]
-struct Body {
+struct GraphResponse {
+    /// Whether the server is on a bus. If not, the graph is empty.
     live: bool,
     #[serde(flatten)]
     graph: Graph,
@@ -23,14 +25,14 @@ struct Body {
     )
 )]
 pub async fn get(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
 ) -> Result<Response, ApiError> {
-    let Some(bus) = shared.embedding.bus.clone() else {
-        return Ok(response::value(&Body { live: false, graph: Graph::default() }));
+    let Some(bus) = context.embedding.bus.clone() else {
+        return Ok(response::json(&GraphResponse { live: false, graph: Graph::default() }));
     };
-    let mut graph = shared.queries.acquire().await?.work(move || bus.graph()).await?;
+    let mut graph = context.query_limiter.run_blocking(move || bus.graph()).await?;
     if !caller.reads_all() {
-        graph.narrow(|topic| caller.may_read(topic));
+        graph.retain_readable(|topic| caller.may_read(topic));
     }
-    Ok(response::value(&Body { live: true, graph }))
+    Ok(response::json(&GraphResponse { live: true, graph }))
 }

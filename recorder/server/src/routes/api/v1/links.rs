@@ -1,7 +1,7 @@
 //! `/api/v1/links`: short links to views of the dashboard.
 //!
-//! A short link tells its holder what the long one would, and grants no access to data. So any reader may make and follow one, but
-//! only an admin may list them.
+//! A short link tells its holder what the long one would, and grants no access to data. So any
+//! reader may make and follow one, but only an admin may list them.
 
 use axum::extract::Request;
 use axum::response::Response;
@@ -10,12 +10,14 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tidewire_text::hex;
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, PerRequest, Permission, Read};
-use crate::documents::{Collection, Documents};
-use crate::request::Parameters;
-use crate::response::{self, ApiError};
+use crate::documents::Collection;
+use crate::request::{Parameters, parse_json};
+use crate::response;
 
 const MAX_BODY_BYTES: usize = 32 << 10;
+/// A link's id is this many bytes of the hash of its fragment.
 const ID_BYTES: usize = 8;
 const EXAMPLE: &str = r##"{"fragment": "#/look?table=pump"}"##;
 
@@ -34,9 +36,7 @@ impl LinkTarget {
                 format!("a link has at most {MAX_BODY_BYTES} bytes: save the view as a board");
             return Err(ApiError::new(413, text));
         }
-        let target: Self = serde_json::from_slice(body).map_err(|error| {
-            ApiError::new(400, format!("{error}; send an object such as {EXAMPLE}"))
-        })?;
+        let target: Self = parse_json(body, EXAMPLE)?;
         // A fragment cannot lead to another site.
         if !target.fragment.starts_with("#/") || target.fragment.contains(char::is_control) {
             let text =
@@ -54,21 +54,22 @@ impl LinkTarget {
     responses((status = 200, description = "An object with `id` and `fragment`, or with all `links`.", content_type = "application/json"), ApiError)
 )]
 pub async fn get(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let documents = Documents::of(shared.store.dir());
+    let documents = context.documents();
     let find = move || {
         if let Some(id) = parameters.get("id") {
             let fragment = documents.get(Collection::Links, id)?.ok_or_else(unknown_link)?;
-            return Ok(response::value(&describe(id, &fragment)));
+            return Ok(response::json(&describe(id, &fragment)));
         }
         caller.authorize(Permission::Admin("list short links"))?;
-        let all = documents.all(Collection::Links)?;
-        let links: Vec<Value> = all.iter().map(|(id, fragment)| describe(id, fragment)).collect();
-        Ok(response::value(&json!({ "links": links })))
+        let fragments = documents.all(Collection::Links)?;
+        let links: Vec<Value> =
+            fragments.iter().map(|(id, fragment)| describe(id, fragment)).collect();
+        Ok(response::json(&json!({ "links": links })))
     };
-    shared.queries.acquire().await?.work(find).await?
+    context.query_limiter.run_blocking(find).await?
 }
 
 /// Makes a short link. The same view always gets the same one.
@@ -78,19 +79,19 @@ pub async fn get(
     responses((status = 200, description = "An object with `id` and `fragment`. The link is `/#/go?id=ID`.", content_type = "application/json"), ApiError)
 )]
 pub async fn post(
-    Authorized { shared, .. }: Authorized<Read>,
+    Authorized { context, .. }: Authorized<Read>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let LinkTarget { fragment } = LinkTarget::parse(&shared.receive(request).await?.whole()?)?;
-    let documents = Documents::of(shared.store.dir());
+    let LinkTarget { fragment } = LinkTarget::parse(&context.read_whole_body(request).await?)?;
+    let documents = context.documents();
     let save = move || {
         let id = hex(&Sha256::digest(&fragment)[..ID_BYTES]);
         if documents.get(Collection::Links, &id)?.is_none() {
             documents.save(Collection::Links, &id, &fragment)?;
         }
-        Ok(response::value(&describe(&id, &fragment)))
+        Ok(response::json(&describe(&id, &fragment)))
     };
-    shared.writes.acquire().await?.work(save).await?
+    context.write_limiter.run_blocking(save).await?
 }
 
 /// Deletes a short link.
@@ -100,22 +101,22 @@ pub async fn post(
     responses((status = 204, description = "It is deleted."), ApiError)
 )]
 pub async fn delete(
-    Authorized { shared, caller, .. }: Authorized<PerRequest>,
+    Authorized { context, caller, .. }: Authorized<PerRequest>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     caller.authorize(Permission::Admin("delete short links"))?;
-    let documents = Documents::of(shared.store.dir());
+    let documents = context.documents();
     let delete = move || {
         let id = parameters
             .get("id")
             .ok_or_else(|| ApiError::new(400, "the id is missing: add ?id=ID"))?;
         if documents.delete(Collection::Links, id)? {
-            Ok(response::done())
+            Ok(response::no_content())
         } else {
             Err(unknown_link())
         }
     };
-    shared.writes.acquire().await?.work(delete).await?
+    context.write_limiter.run_blocking(delete).await?
 }
 
 fn describe(id: &str, fragment: &str) -> Value {
@@ -125,6 +126,7 @@ fn describe(id: &str, fragment: &str) -> Value {
 fn unknown_link() -> ApiError {
     ApiError::new(
         404,
-        "this recording has no such short link: check that it was copied whole, or ask for a new one",
+        "this recording has no such short link: check that it was copied whole, or ask for a new \
+         one",
     )
 }

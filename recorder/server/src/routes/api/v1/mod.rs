@@ -17,3 +17,4 @@ pub mod restore;
 pub mod schema;
 pub mod sql;
 pub mod subscribe;
+mod websocket;

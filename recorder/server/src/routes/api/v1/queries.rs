@@ -3,9 +3,10 @@
 use axum::response::Response;
 use serde_json::json;
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, QueryAdmin};
 use crate::request::Parameters;
-use crate::response::{self, ApiError, done};
+use crate::response;
 
 /// Lists the running queries, the oldest first.
 #[utoipa::path(
@@ -15,8 +16,8 @@ use crate::response::{self, ApiError, done};
         ApiError,
     )
 )]
-pub async fn get(Authorized { shared, .. }: Authorized<QueryAdmin>) -> Response {
-    response::value(&json!({ "queries": shared.running.list() }))
+pub async fn get(Authorized { context, .. }: Authorized<QueryAdmin>) -> Response {
+    response::json(&json!({ "queries": context.query_registry.list() }))
 }
 
 /// Cancels a running query. Its client gets an error.
@@ -26,16 +27,16 @@ pub async fn get(Authorized { shared, .. }: Authorized<QueryAdmin>) -> Response 
     responses((status = 204, description = "The query is cancelled."), ApiError)
 )]
 pub async fn delete(
-    Authorized { shared, .. }: Authorized<QueryAdmin>,
+    Authorized { context, .. }: Authorized<QueryAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let Some(id) = parameters.integer("id")? else {
         return Err(ApiError::new(400, "specify the query: ?id=12"));
     };
-    if !shared.running.cancel(id) {
+    if !context.query_registry.cancel(id) {
         let text =
             format!("query {id} is not running here; GET /api/v1/queries lists those that are");
         return Err(ApiError::new(404, text));
     }
-    Ok(done())
+    Ok(response::no_content())
 }

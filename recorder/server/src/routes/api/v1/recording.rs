@@ -1,10 +1,12 @@
-//! `/api/v1/recording.rrd`: exports a time range for Rerun.
+//! `/api/v1/recording.rrd`: exports a time range for the viewer Rerun. The file is built in memory,
+//! by the [`WebViewer`](crate::WebViewer) of the server's options.
 
 use axum::response::Response;
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Read};
 use crate::request::Parameters;
-use crate::response::{ApiError, Body, typed};
+use crate::response::{self, ResponseBody};
 
 /// Memory per point during the export.
 const POINT_BYTES: usize = 50;
@@ -22,35 +24,40 @@ const POINT_BYTES: usize = 50;
     )
 )]
 pub async fn get(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let Some(viewer) = shared.options.viewer.clone() else {
+    let Some(viewer) = context.options.viewer.clone() else {
         return Err(ApiError::new(404, "this server was built without Rerun"));
     };
-    shared.require_all_data("the export for Rerun", "query /api/v1/sql instead")?;
-    let time = |name: &str, usual: i64| match parameters.get(name).map(str::parse) {
-        None => Ok(usual),
-        Some(Ok(time)) => Ok(time),
-        Some(Err(_)) => {
-            let text = format!("{name} must be an integer time in nanoseconds since 1970");
-            Err(ApiError::new(400, text))
-        }
-    };
-    let times = time("from", i64::MIN)?..=time("to", i64::MAX)?;
+    context.require_all_data("the export for Rerun", "query /api/v1/sql instead")?;
+    let from = time_ns(&parameters, "from")?.unwrap_or(i64::MIN);
+    let to = time_ns(&parameters, "to")?.unwrap_or(i64::MAX);
+    let times = from..=to;
     if times.is_empty() {
         return Err(ApiError::new(400, "`to` comes before `from`"));
     }
-    let cancel = shared.register_query("rerun", &format!("{times:?}"));
-    let (here, wanted) = (shared.clone(), cancel.cancellation());
-    let draw = move || {
-        let memory = here.options.max_answer_bytes / POINT_BYTES;
-        let should_continue = |points| points <= memory && !wanted.is_cancelled();
-        viewer.recording(here.store.dir(), times, &|name| caller.may_read(name), &should_continue)
+
+    let query = context.register_query("rerun", &format!("{times:?}"));
+    let cancellation = query.cancellation();
+    let permit = context.admit_query().await?;
+    let export = move || {
+        let max_points = context.options.max_answer_bytes / POINT_BYTES;
+        let should_continue = |points| points <= max_points && !cancellation.is_cancelled();
+        let may_read = |name: &str| caller.may_read(name);
+        viewer.recording(context.store.dir(), times, &may_read, &should_continue)
     };
-    let bytes = shared.admit_query().await?.work(draw).await?;
-    match bytes.map_err(|error| ApiError::new(500, error))? {
-        Some(bytes) => Ok(typed(Body::Whole(Some(bytes.into())), "application/octet-stream")),
+    match permit.run_blocking(export).await?.map_err(ApiError::internal)? {
+        Some(bytes) => {
+            Ok(response::with_content_type(ResponseBody::whole(bytes), "application/octet-stream"))
+        }
         None => Err(ApiError::new(413, "too much data for one view: choose a shorter time range")),
     }
+}
+
+fn time_ns(parameters: &Parameters, name: &str) -> Result<Option<i64>, ApiError> {
+    let Some(value) = parameters.get(name) else { return Ok(None) };
+    value.parse().map(Some).map_err(|_| {
+        ApiError::new(400, format!("{name} must be an integer time in nanoseconds since 1970"))
+    })
 }

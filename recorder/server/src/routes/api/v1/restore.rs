@@ -5,8 +5,9 @@ use axum::response::Response;
 use tidewire_store::StoreError;
 use tidewire_store::replication::restore::Part;
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, RestoreAdmin};
-use crate::response::{ApiError, done};
+use crate::response;
 
 /// Adds a part of a backup to the recording. Only `tidewire restore --server` makes such parts.
 #[utoipa::path(
@@ -15,19 +16,19 @@ use crate::response::{ApiError, done};
     responses((status = 204, description = "The part is on disk."), ApiError)
 )]
 pub async fn post(
-    Authorized { shared, .. }: Authorized<RestoreAdmin>,
+    Authorized { context, .. }: Authorized<RestoreAdmin>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let body = shared.receive(request).await?;
-    let permit = shared.writes.acquire().await?;
+    let body = context.read_body(request).await?;
+    let permit = context.write_limiter.acquire().await?;
     let job = move || {
         let restored =
-            Part::decode(&body.whole()?).and_then(|part| shared.store.restore_part(part));
+            Part::decode(&body.whole()?).and_then(|part| context.store.restore_part(part));
         match restored {
-            Ok(()) => Ok(done()),
+            Ok(()) => Ok(response::no_content()),
             Err(StoreError::Option { what, .. }) => Err(ApiError::new(400, what)),
             Err(other) => Err(ApiError::from(other)),
         }
     };
-    permit.work(job).await?
+    permit.run_blocking(job).await?
 }

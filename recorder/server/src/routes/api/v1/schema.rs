@@ -1,4 +1,7 @@
 //! `/api/v1/schema`: the tables with their columns, and the values of their tags.
+//!
+//! The dashboard builds its lists from these routes. In a sharded cluster, both leave out the
+//! groups that are unavailable.
 
 use axum::response::Response;
 use serde::Serialize;
@@ -6,40 +9,44 @@ use serde_json::json;
 use tidewire_qos::names::{ros_topic, ros_type};
 use tidewire_query::{TableSchema, TagSearch};
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Read};
 use crate::embedding::Units;
 use crate::request::Parameters;
-use crate::response::{self, ApiError};
+use crate::response;
 
 const DEFAULT_VALUES: usize = 100;
 const MAX_VALUES: usize = 10_000;
 
 #[derive(Serialize)]
-struct Tables {
-    tables: Vec<Table>,
+struct SchemaResponse {
+    tables: Vec<ListedTable>,
 }
 
 #[derive(Serialize)]
-struct Table {
+struct ListedTable {
     name: String,
+    /// The name, quoted for SQL.
     sql: String,
     kind: &'static str,
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     type_name: Option<String>,
+    /// The name of a topic in ROS 2.
     #[serde(skip_serializing_if = "Option::is_none")]
     alias: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     rows: Option<u64>,
+    /// The times of the first and the last row are in µs since the Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     from: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     to: Option<i64>,
     tags: Vec<String>,
-    fields: Vec<Field>,
+    fields: Vec<ListedField>,
 }
 
 #[derive(Serialize)]
-struct Field {
+struct ListedField {
     name: String,
     #[serde(rename = "type")]
     kind: &'static str,
@@ -47,26 +54,35 @@ struct Field {
     unit: Option<String>,
 }
 
-impl Table {
+impl ListedTable {
     fn new(schema: TableSchema, units: Option<&Units>) -> Self {
         let TableSchema { name, type_name, table, rows, times, tags, fields, .. } = schema;
-        let fields = fields.into_iter().map(|field| {
-            // A conversion results in floats.
-            let converted = units.zip(table.as_ref()).filter(|_| field.kind == "float");
-            let unit = field.unit.or_else(|| converted.and_then(|(of, it)| of(it, &field.name)));
-            Field { name: field.name, kind: field.kind, unit }
-        });
+        let mut listed_fields = Vec::new();
+        for field in fields {
+            let mut unit = field.unit;
+            // `units` knows the results of conversions, which are floats.
+            if unit.is_none()
+                && field.kind == "float"
+                && let Some(unit_of) = units
+                && let Some(table) = &table
+            {
+                unit = unit_of(table, &field.name);
+            }
+            listed_fields.push(ListedField { name: field.name, kind: field.kind, unit });
+        }
+
+        let is_topic = table.is_none();
         Self {
             sql: tidewire_text::quote_identifier(&name),
-            kind: if table.is_some() { "table" } else { "topic" },
+            kind: if is_topic { "topic" } else { "table" },
             type_name: type_name.map(|name| ros_type(&name).unwrap_or(name)),
-            alias: ros_topic(&name).filter(|_| table.is_none()).map(str::to_owned),
+            alias: if is_topic { ros_topic(&name).map(str::to_owned) } else { None },
             rows,
-            // Rounded outwards, so that the range has all rows.
+            // The times are rounded outwards, so that the range has all rows.
             from: times.map(|(first, _)| first.div_euclid(1000)),
             to: times.map(|(_, last)| last.saturating_add(999).div_euclid(1000)),
             tags,
-            fields: fields.collect(),
+            fields: listed_fields,
             name,
         }
     }
@@ -78,18 +94,20 @@ impl Table {
     responses((status = 200, description = "An object with `tables`.", content_type = "application/json"), ApiError)
 )]
 pub async fn get(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
 ) -> Result<Response, ApiError> {
-    let (permit, here) = (shared.admit_query().await?, shared.clone());
-    shared.publish_writes().await?;
+    let permit = context.admit_query().await?;
+    context.publish_writes().await?;
     let list = move || {
-        let (all, missing) = here.engine.schema(&caller.read_scope().partial(true))?;
-        let tables = all.into_iter().map(|it| Table::new(it, here.embedding.units.as_ref()));
-        let mut reply = response::value(&Tables { tables: tables.collect() });
-        response::add_notes(&mut reply, &missing);
-        Ok(reply)
+        let (schemas, notes) = context.engine.schema(&caller.read_scope().partial(true))?;
+        let tables = schemas
+            .into_iter()
+            .map(|schema| ListedTable::new(schema, context.embedding.units.as_ref()));
+        let mut response = response::json(&SchemaResponse { tables: tables.collect() });
+        response::add_notes(&mut response, &notes);
+        Ok(response)
     };
-    permit.work(list).await?
+    permit.run_blocking(list).await?
 }
 
 /// Searches the values of tags, and the collection points and keys of topics.
@@ -107,14 +125,14 @@ pub async fn get(
     )
 )]
 pub async fn tags(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let limit = parameters.limit(DEFAULT_VALUES, MAX_VALUES)?;
-    let (permit, here) = (shared.admit_query().await?, shared.clone());
-    shared.publish_writes().await?;
-    let cancel = shared.register_query("tags", parameters.get("search").unwrap_or_default());
-    let query = cancel.cancellation();
+    let permit = context.admit_query().await?;
+    context.publish_writes().await?;
+    let query = context.register_query("tags", parameters.get("search").unwrap_or_default());
+    let cancellation = query.cancellation();
     let find = move || {
         let search = TagSearch {
             text: parameters.get("search").unwrap_or_default(),
@@ -123,8 +141,9 @@ pub async fn tags(
             limit,
         };
         let scope = caller.read_scope().partial(true);
-        let (values, more) = here.engine.tag_values(&scope, search, &|| query.is_cancelled())?;
-        Ok(response::value(&json!({ "values": values, "more": more })))
+        let (values, more) =
+            context.engine.tag_values(&scope, search, &|| cancellation.is_cancelled())?;
+        Ok(response::json(&json!({ "values": values, "more": more })))
     };
-    permit.work(find).await?
+    permit.run_blocking(find).await?
 }

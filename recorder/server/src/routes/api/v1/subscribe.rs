@@ -1,35 +1,34 @@
 //! `/api/v1/subscribe`: live data over a WebSocket.
+//!
+//! A client subscribes either to the new rows of some tables, which the hub broadcasts, or to the
+//! result of a query, which is run again and again. An error is sent as a last JSON message before
+//! the socket closes.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::ws::{CloseFrame, Message as Frame, WebSocket, WebSocketUpgrade};
-use axum::extract::{FromRequestParts, Request};
+use axum::extract::Request;
+use axum::extract::ws::{Message as Frame, WebSocket, close_code};
 use axum::response::Response;
 use serde_json::json;
 use tidewire_query::arrow::array::RecordBatch;
 use tidewire_query::{Encoder, Encoding};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::sync::mpsc::channel;
-use tokio::time::{interval, timeout};
+use tokio::sync::mpsc::{Receiver, Sender, channel};
+use tokio::time::interval;
 
+use super::websocket::{self, PING_INTERVAL, close_frame};
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, Read};
-use crate::live::{LiveQuery, Message, MessageFormat, check_patterns};
+use crate::context::ServerContext;
+use crate::live::{LiveMessage, LiveQuery, MessageFormat, check_patterns};
 use crate::request::Parameters;
-use crate::response::ApiError;
-use crate::routes::Shared;
 
-pub const PING_INTERVAL: Duration = Duration::from_secs(20);
-
-/// How long a client may take to accept a message.
-const SEND_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// A client has nothing to send but pings.
-pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
+const MAX_INTERVAL_SECONDS: f64 = 86_400.0;
 
 enum Subscription {
     Tables(Vec<String>),
-    Query(String, Duration),
+    Query { sql: String, interval: Duration },
 }
 
 /// Subscribes to topics and tables, or to the result of a query.
@@ -45,36 +44,30 @@ enum Subscription {
     responses((status = 101, description = "Switches to WebSocket."), ApiError)
 )]
 pub async fn get(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let subscription = subscription(&parameters)?;
-    let (mut parts, _) = request.into_parts();
-    let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, &()).await;
-    let upgrade: WebSocketUpgrade = upgrade.map_err(|_| {
-        ApiError::new(426, "this is a WebSocket: connect with `new WebSocket(\"ws://…\")`")
-    })?;
-    let slot = shared.subscription_slots.clone().try_acquire_owned();
-    let slot = slot.map_err(|_| ApiError::busy("too many subscribers"))?;
-    let upgrade = upgrade.max_message_size(MAX_MESSAGE_BYTES).max_frame_size(MAX_MESSAGE_BYTES);
-    Ok(upgrade.on_upgrade(move |socket| follow(shared, caller, subscription, socket, slot)))
+    let subscription = parse_subscription(&parameters)?;
+    let usage = "this is a WebSocket: connect with `new WebSocket(\"ws://…\")`";
+    let upgrade = websocket::upgrade(request, usage).await?;
+    let Ok(slot) = context.subscription_slots.clone().try_acquire_owned() else {
+        return Err(ApiError::busy("too many subscribers"));
+    };
+    Ok(upgrade.on_upgrade(move |socket| serve(context, caller, subscription, socket, slot)))
 }
 
-fn subscription(parameters: &Parameters) -> Result<Subscription, ApiError> {
+fn parse_subscription(parameters: &Parameters) -> Result<Subscription, ApiError> {
     match (parameters.get("tables"), parameters.get("sql")) {
         (Some(tables), None) => {
             let names = tables.split(',').map(|name| name.trim().to_owned());
             let names: Vec<String> = names.filter(|name| !name.is_empty()).collect();
-            check_patterns(&names).map(|()| Subscription::Tables(names))
+            check_patterns(&names)?;
+            Ok(Subscription::Tables(names))
         }
         (None, Some(sql)) => {
-            let every = parameters.get("every").unwrap_or("1");
-            let seconds = every.parse().ok().filter(|seconds| (0.0..=86_400.0).contains(seconds));
-            let invalid =
-                || ApiError::new(400, format!("every is {every:?}: write seconds, such as 0.5"));
-            let every = Duration::from_secs_f64(seconds.ok_or_else(invalid)?);
-            Ok(Subscription::Query(sql.to_owned(), every))
+            let interval = parse_interval(parameters.get("every").unwrap_or("1"))?;
+            Ok(Subscription::Query { sql: sql.to_owned(), interval })
         }
         _ => Err(ApiError::new(
             400,
@@ -83,98 +76,127 @@ fn subscription(parameters: &Parameters) -> Result<Subscription, ApiError> {
     }
 }
 
-async fn follow(
-    shared: Arc<Shared>,
+fn parse_interval(every: &str) -> Result<Duration, ApiError> {
+    match every.parse() {
+        Ok(seconds) if (0.0..=MAX_INTERVAL_SECONDS).contains(&seconds) => {
+            Ok(Duration::from_secs_f64(seconds))
+        }
+        _ => Err(ApiError::new(400, format!("every is {every:?}: write seconds, such as 0.5"))),
+    }
+}
+
+async fn serve(
+    context: Arc<ServerContext>,
     caller: Caller,
     subscription: Subscription,
     mut socket: WebSocket,
-    _place: OwnedSemaphorePermit,
+    _slot: OwnedSemaphorePermit,
 ) {
-    let shutdown = shared.shutdown.clone();
-    let problem = tokio::select! {
-        problem = relay(shared, caller.clone(), subscription, &mut socket) => problem,
-        problem = caller.revoked() => Some(problem),
-        () = shutdown.begun() => Some(ApiError::busy("the server is shutting down")),
+    let shutdown = context.shutdown.clone();
+    let result = tokio::select! {
+        result = relay(context, &caller, subscription, &mut socket) => result,
+        error = caller.revoked() => Err(error),
+        () = shutdown.begun() => Err(ApiError::busy("the server is shutting down")),
     };
-    if let Some(problem) = problem {
-        let text = json!({"error": problem.text()}).to_string();
-        let _ = timeout(SEND_TIMEOUT, socket.send(Frame::text(text))).await;
-        let code = if problem.status() == 503 { 1012 } else { 1008 };
-        let close = CloseFrame { code, reason: "".into() };
-        let _ = timeout(SEND_TIMEOUT, socket.send(Frame::Close(Some(close)))).await;
+    let Err(error) = result else { return };
+
+    let text = json!({"error": error.text()}).to_string();
+    websocket::send(&mut socket, Frame::text(text)).await;
+    let code = if error.status() == 503 { close_code::RESTART } else { close_code::POLICY };
+    websocket::send(&mut socket, close_frame(code, "")).await;
+}
+
+/// Sends updates until the client disconnects or the subscription ends.
+async fn relay(
+    context: Arc<ServerContext>,
+    caller: &Caller,
+    subscription: Subscription,
+    socket: &mut WebSocket,
+) -> Result<(), ApiError> {
+    let mut ping = interval(PING_INTERVAL);
+    let mut updates = UpdateSource::start(&context, caller, subscription);
+    loop {
+        let frame = tokio::select! {
+            update = updates.next_frame() => match update? {
+                Some(frame) => frame,
+                None => return Ok(()),
+            },
+            _ = ping.tick() => Frame::Ping(Default::default()),
+            received = socket.recv() => match received {
+                Some(Ok(_)) => continue,
+                Some(Err(_)) | None => return Ok(()),
+            },
+        };
+        if !websocket::send(socket, frame).await {
+            return Ok(());
+        }
     }
 }
 
-/// Runs until the client disconnects, or returns the error that ends the subscription.
-async fn relay(
-    shared: Arc<Shared>,
-    caller: Caller,
-    subscription: Subscription,
-    socket: &mut WebSocket,
-) -> Option<ApiError> {
-    let mut ping = interval(PING_INTERVAL);
-    match subscription {
-        Subscription::Tables(tables) => {
-            let mut messages =
-                shared.hub.subscribe(tables, caller.read_scope(), MessageFormat::Json);
-            loop {
-                let frame = tokio::select! {
-                    message = messages.recv() => match message? {
-                        // The encoder writes only UTF-8.
-                        Message::Rows(json) => Frame::Text(json.try_into().ok()?),
-                        Message::Missed(missed) => Frame::text(json!([{"missed": missed}]).to_string()),
-                        Message::Unavailable(groups) => {
-                            Frame::text(json!([{"missed": 0, "unavailable": groups}]).to_string())
-                        }
-                    },
-                    _ = ping.tick() => Frame::Ping(Default::default()),
-                    received = socket.recv() => match received? {
-                        Ok(_) => continue,
-                        Err(_) => return None,
-                    },
-                };
-                timeout(SEND_TIMEOUT, socket.send(frame)).await.ok()?.ok()?;
+type LiveResult = Result<Vec<RecordBatch>, ApiError>;
+
+enum UpdateSource {
+    Tables(Receiver<LiveMessage>),
+    Query(Receiver<LiveResult>),
+}
+
+impl UpdateSource {
+    fn start(context: &Arc<ServerContext>, caller: &Caller, subscription: Subscription) -> Self {
+        let scope = caller.read_scope();
+        match subscription {
+            Subscription::Tables(tables) => {
+                Self::Tables(context.live_hub.subscribe(tables, scope, MessageFormat::Json))
             }
-        }
-        Subscription::Query(sql, every) => {
-            let mut changes = LiveQuery::new(shared, sql, caller.read_scope(), every);
-            let (sender, mut results) = channel(1);
-            // In its own task, so that a message from the client does not cancel the query.
-            tokio::spawn(async move {
-                let ask = async {
-                    loop {
-                        let result = changes.next().await;
-                        let last = result.is_err();
-                        if sender.send(result).await.is_err() || last {
-                            return;
-                        }
-                    }
-                };
-                tokio::select! {
-                    () = ask => {}
-                    () = sender.closed() => {}
-                }
-            });
-            loop {
-                let frame = tokio::select! {
-                    result = results.recv() => match result?.and_then(|result| rows(&result)) {
-                        Ok(json) => Frame::text(json),
-                        Err(problem) => return Some(problem),
-                    },
-                    _ = ping.tick() => Frame::Ping(Default::default()),
-                    received = socket.recv() => match received? {
-                        Ok(_) => continue,
-                        Err(_) => return None,
-                    },
-                };
-                timeout(SEND_TIMEOUT, socket.send(frame)).await.ok()?.ok()?;
+            Subscription::Query { sql, interval } => {
+                let query = LiveQuery::new(context.clone(), sql, scope, interval);
+                let (sender, results) = channel(1);
+                // The query has its own task, so that a message from the client does not cancel it.
+                tokio::spawn(run_query(query, sender));
+                Self::Query(results)
             }
         }
     }
+
+    /// Returns `None` when the source has ended. It only awaits a channel, so `select!` can cancel
+    /// it without losing an update.
+    async fn next_frame(&mut self) -> Result<Option<Frame>, ApiError> {
+        match self {
+            Self::Tables(messages) => Ok(messages.recv().await.and_then(encode_message)),
+            Self::Query(results) => {
+                let Some(result) = results.recv().await else { return Ok(None) };
+                Ok(Some(Frame::text(encode_result(&result?)?)))
+            }
+        }
+    }
+}
+
+/// Sends each new result, until the query fails or the receiver is dropped.
+async fn run_query(mut query: LiveQuery, sender: Sender<LiveResult>) {
+    loop {
+        let result = tokio::select! {
+            result = query.next() => result,
+            () = sender.closed() => return,
+        };
+        let has_failed = result.is_err();
+        if sender.send(result).await.is_err() || has_failed {
+            return;
+        }
+    }
+}
+
+fn encode_message(message: LiveMessage) -> Option<Frame> {
+    Some(match message {
+        // The hub writes only UTF-8, so this does not fail.
+        LiveMessage::Rows(json) => Frame::Text(json.try_into().ok()?),
+        LiveMessage::Missed(missed) => Frame::text(json!([{"missed": missed}]).to_string()),
+        LiveMessage::Unavailable(groups) => {
+            Frame::text(json!([{"missed": 0, "unavailable": groups}]).to_string())
+        }
+    })
 }
 
 /// Encodes a result as `{"rows": […]}`.
-fn rows(result: &[RecordBatch]) -> Result<String, ApiError> {
+fn encode_result(result: &[RecordBatch]) -> Result<String, ApiError> {
     let mut json = b"{\"rows\":".to_vec();
     if let Some(first) = result.first() {
         let mut encoder = Encoder::new(Encoding::Json, &first.schema())?;

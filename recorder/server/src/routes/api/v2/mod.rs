@@ -1,4 +1,5 @@
 //! `/api/v2`: routes compatible with InfluxDB 2.
 
 pub mod query;
+mod result_writer;
 pub mod write;

@@ -1,14 +1,12 @@
 //! `/api/v2/query`: Flux, compatible with InfluxDB 2.
+//!
+//! Flux reads its data through InfluxQL statements, on a blocking thread. The response begins when
+//! that job ends, or earlier if its result grows large enough to be streamed.
 
-use std::io::{self, Write};
 use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::response::Response;
-use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
-use hyper::header::{CONTENT_ENCODING, HeaderValue};
 use parking_lot::Mutex;
 use tidewire_flux::{FluxError, Options, Request as FluxRequest};
 use tidewire_influxql::QueryError;
@@ -17,16 +15,20 @@ use tidewire_query::ReadScope;
 use tidewire_query::influxql::{DAMAGE, Stopped};
 use tokio::sync::{mpsc, oneshot};
 
+use super::result_writer::ResultWriter;
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Read};
-use crate::request::Parameters;
-use crate::response::{ApiError, Body, MAX_BUFFERED_BYTES, MIN_COMPRESSED_BYTES, add_notes, typed};
-use crate::routes::Shared;
-use crate::routes::query::{accepts_gzip, content_type};
+use crate::context::ServerContext;
+use crate::query_registry::Cancellation;
+use crate::request::{Parameters, accepts_gzip, content_type};
+use crate::response::{self, ResponseBody};
 
 /// Maximum number of distinct notes in the response header.
 const MAX_NOTES: usize = 16;
 
 const CSV: &str = "text/csv; charset=utf-8";
+
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// Runs a Flux query. A common subset of the language is supported.
 #[utoipa::path(
@@ -46,176 +48,142 @@ const CSV: &str = "text/csv; charset=utf-8";
     )
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
     let scope = caller.read_scope().partial(parameters.is_on("partial"));
-    execute(shared, scope, request).await.map_err(ApiError::for_influxdb_2)
+    execute(context, scope, request).await.map_err(ApiError::for_influxdb_2)
 }
 
 async fn execute(
-    shared: Arc<Shared>,
+    context: Arc<ServerContext>,
     scope: ReadScope,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let compressed = accepts_gzip(request.headers());
-    let kind = content_type(request.headers());
-    let body = shared.receive(request).await?.whole()?;
-    let flux_request = match kind.as_str() {
+    let accepts_gzip = accepts_gzip(request.headers());
+    let media_type = content_type(request.headers());
+    let body = context.read_whole_body(request).await?;
+    let request = match media_type.as_str() {
         "application/vnd.flux" => FluxRequest::new(String::from_utf8_lossy(&body)),
         _ => FluxRequest::read(&body)?,
     };
-    let permit = shared.admit_query().await?;
-    let cancel_on_drop = shared.register_query("flux", &String::from_utf8_lossy(&body));
-    let cancellation = cancel_on_drop.cancellation();
-    let (chunks, body) = mpsc::channel(4);
-    let (long, is_long) = oneshot::channel();
-    let mut out =
-        ResultWriter { bytes: Vec::new(), long: Some(long), chunks, compressor: None, compressed };
-    let notes = Arc::new(Mutex::new(Notes::default()));
-    let found = notes.clone();
-    let mut done = Box::pin(permit.work(move || {
-        let options = Options {
-            most_rows: shared.options.max_answer_rows,
-            most_bytes: shared.options.max_answer_bytes,
-            computes: true,
-            ..Options::default()
-        };
-        let stop = || cancellation.is_cancelled();
-        let mut ask = |statement: &Statement, database: &str| {
-            let database = Some(database).filter(|database| !database.is_empty());
-            let result = shared.influx.run_for(statement, database, &options, &scope, &stop)?;
-            let mut notes = found.lock();
-            result.warnings.iter().try_for_each(|it| notes.add(it, scope.is_partial()))?;
-            Ok(result)
-        };
-        tidewire_flux::execute(&flux_request, &options, &mut ask, &mut out)?;
-        out.end().map_err(FluxError::from)
-    }));
-    let mut reply = tokio::select! {
+
+    let permit = context.admit_query().await?;
+    let query = context.register_query("flux", &String::from_utf8_lossy(&body));
+    let notes = Arc::new(Mutex::new(HeaderNotes::default()));
+    let job = FluxJob {
+        context,
+        request,
+        scope,
+        cancellation: query.cancellation(),
+        notes: notes.clone(),
+    };
+    let (chunk_sender, chunks) = mpsc::channel(4);
+    let (streaming_signal, streaming_begun) = oneshot::channel();
+    let writer = ResultWriter::new(streaming_signal, chunk_sender, accepts_gzip);
+    let mut finished = Box::pin(permit.run_blocking(move || job.run(writer)));
+
+    let mut response = tokio::select! {
         biased;
-        whole = &mut done => reply(Body::Whole(Some(whole??.into())), compressed),
-        Ok(()) = is_long => {
+        result = &mut finished => {
+            let bytes = result??;
+            // The writer leaves a short result uncompressed.
+            let is_gzip = bytes.starts_with(&GZIP_MAGIC);
+            csv_response(ResponseBody::whole(bytes), is_gzip)
+        }
+        Ok(()) = streaming_begun => {
             tokio::spawn(async move {
-                if let Ok(Err(error)) = done.await {
+                if let Ok(Err(error)) = finished.await {
                     tracing::info!(%error, "a Flux result was truncated");
                 }
             });
-            reply(Body::Chunks { chunks: body, _query: Some(cancel_on_drop) }, compressed)
+            csv_response(ResponseBody::Chunks { chunks, _query: Some(query) }, accepts_gzip)
         }
     };
+
     let mut notes = notes.lock();
     notes.are_sent = true;
-    add_notes(&mut reply, &notes.all);
-    Ok(reply)
+    response::add_notes(&mut response, &notes.warnings);
+    Ok(response)
+}
+
+/// The blocking part of a request.
+struct FluxJob {
+    context: Arc<ServerContext>,
+    request: FluxRequest,
+    scope: ReadScope,
+    cancellation: Cancellation,
+    notes: Arc<Mutex<HeaderNotes>>,
+}
+
+impl FluxJob {
+    /// Returns the result, unless the writer has streamed it.
+    fn run(self, mut writer: ResultWriter) -> Result<Vec<u8>, FluxError> {
+        let Self { context, request, scope, cancellation, notes } = self;
+        let options = Options {
+            most_rows: context.options.max_answer_rows,
+            most_bytes: context.options.max_answer_bytes,
+            computes: true,
+            ..Options::default()
+        };
+        let is_cancelled = || cancellation.is_cancelled();
+        let mut run_statement = |statement: &Statement, database: &str| {
+            let database = (!database.is_empty()).then_some(database);
+            let result =
+                context.influx.run_for(statement, database, &options, &scope, &is_cancelled)?;
+            let mut notes = notes.lock();
+            for warning in &result.warnings {
+                notes.add(warning, scope.is_partial())?;
+            }
+            Ok(result)
+        };
+
+        tidewire_flux::execute(&request, &options, &mut run_statement, &mut writer)?;
+        Ok(writer.end()?)
+    }
 }
 
 /// The warnings for the response header.
 #[derive(Default)]
-struct Notes {
-    all: Vec<String>,
+struct HeaderNotes {
+    warnings: Vec<String>,
     are_sent: bool,
 }
 
-impl Notes {
-    /// Missing data is an error, unless the client allows a partial result and the header can still name it.
+impl HeaderNotes {
+    /// Missing data is an error, unless the client allows a partial result and the header can still
+    /// name it.
     fn add(&mut self, warning: &String, is_partial: bool) -> Result<(), QueryError> {
-        let is_damage = warning.starts_with(DAMAGE);
-        if self.all.contains(warning) {
+        if self.warnings.contains(warning) {
             return Ok(());
         }
-        let fits = self.all.len() < MAX_NOTES;
-        if is_damage && !(is_partial && fits && !self.are_sent) {
+        let fits = self.warnings.len() < MAX_NOTES;
+        let may_lack_data = is_partial && fits && !self.are_sent;
+        if warning.starts_with(DAMAGE) && !may_lack_data {
             return Err(QueryError::Read(warning.as_str().into()));
         }
-        self.all.extend(fits.then(|| warning.clone()));
+        if fits {
+            self.warnings.push(warning.clone());
+        }
         Ok(())
     }
 }
 
-fn reply(body: Body, compressed: bool) -> Response {
-    let compressed = match &body {
-        Body::Whole(Some(bytes)) => bytes.starts_with(&[0x1f, 0x8b]),
-        _ => compressed,
-    };
-    let mut reply = typed(body, CSV);
-    if compressed {
-        reply.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+fn csv_response(body: ResponseBody, is_gzip: bool) -> Response {
+    let mut response = response::with_content_type(body, CSV);
+    if is_gzip {
+        response::set_content_encoding(&mut response, "gzip");
     }
-    reply
-}
-
-/// Buffers a result until it is known to be large, and then streams it in chunks.
-struct ResultWriter {
-    bytes: Vec<u8>,
-    long: Option<oneshot::Sender<()>>,
-    chunks: mpsc::Sender<io::Result<Bytes>>,
-    compressor: Option<GzEncoder<Vec<u8>>>,
-    compressed: bool,
-}
-
-impl Write for ResultWriter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.bytes.extend_from_slice(bytes);
-        if self.long.is_none() || self.bytes.len() >= MAX_BUFFERED_BYTES {
-            if let Some(long) = self.long.take() {
-                let _ = long.send(());
-            }
-            let chunk = self.compress(false)?;
-            self.send(chunk)?;
-        }
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl ResultWriter {
-    /// Takes the bytes written since the last chunk, compressed if requested.
-    fn compress(&mut self, is_last: bool) -> io::Result<Vec<u8>> {
-        let bytes = std::mem::take(&mut self.bytes);
-        if !self.compressed {
-            return Ok(bytes);
-        }
-        let new = || GzEncoder::new(Vec::new(), Compression::fast());
-        let mut compressor = self.compressor.take().unwrap_or_else(new);
-        compressor.write_all(&bytes)?;
-        if is_last {
-            return compressor.finish();
-        }
-        compressor.flush()?;
-        let chunk = std::mem::take(compressor.get_mut());
-        self.compressor = Some(compressor);
-        Ok(chunk)
-    }
-
-    fn send(&self, chunk: Vec<u8>) -> io::Result<()> {
-        let gone = |_| io::Error::from(io::ErrorKind::BrokenPipe);
-        self.chunks.blocking_send(Ok(chunk.into())).map_err(gone)
-    }
-
-    /// Sends the last chunk, or returns the whole of a small result.
-    fn end(mut self) -> io::Result<Vec<u8>> {
-        let is_long = self.long.is_none();
-        self.compressed &= is_long || self.bytes.len() > MIN_COMPRESSED_BYTES;
-        let last = self.compress(true)?;
-        if is_long {
-            self.send(last)?;
-            return Ok(Vec::new());
-        }
-        Ok(last)
-    }
+    response
 }
 
 impl From<FluxError> for ApiError {
     fn from(error: FluxError) -> Self {
         if let FluxError::Query(QueryError::Read(error)) = &error
-            && let Some(problem) = Self::unavailable(&**error)
+            && let Some(unavailable) = Self::unavailable(&**error)
         {
-            return problem;
+            return unavailable;
         }
         let status = match &error {
             FluxError::NoBucket(_) => 404,

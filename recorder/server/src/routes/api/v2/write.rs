@@ -1,16 +1,16 @@
 //! `/api/v2/write`: line protocol, compatible with InfluxDB 2.
 
+use std::sync::Arc;
+
 use axum::extract::Request;
 use axum::response::Response;
 use tidewire_points::Format;
-use tidewire_store::Store;
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, Write};
+use crate::context::ServerContext;
 use crate::request::Parameters;
-use crate::response::ApiError;
-use crate::routes::destination::Destination;
-use crate::routes::write::unit;
-use crate::routes::write_path::WriteContext;
+use crate::write_path::{DestinationName, PointWriter, precision_nanos};
 
 /// Writes line protocol into a bucket, which is a database with an optional retention policy.
 #[utoipa::path(
@@ -29,17 +29,21 @@ use crate::routes::write_path::WriteContext;
     )
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let take = async {
-        let unit = unit(parameters.get("precision").unwrap_or("ns"))?;
-        let intake = WriteContext::new(caller, &parameters, &request)?;
-        let dest = move |store: &Store, caller: &Caller| {
-            Destination::bucket(store, caller, parameters.get("bucket"))
-        };
-        intake.take(&shared, request, dest, Format::Lines, unit).await?.reply_to_influxdb_2()
-    };
-    take.await.map_err(ApiError::for_influxdb_2)
+    write(&context, caller, &parameters, request).await.map_err(ApiError::for_influxdb_2)
+}
+
+async fn write(
+    context: &Arc<ServerContext>,
+    caller: Caller,
+    parameters: &Parameters,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let unit_ns = precision_nanos(parameters.get("precision").unwrap_or("ns"))?;
+    let destination = DestinationName::bucket(parameters.get("bucket"));
+    let writer = PointWriter::new(caller, destination, parameters, &request)?;
+    writer.write_request(context, request, Format::Lines, unit_ns).await?.respond_to_influxdb_2()
 }

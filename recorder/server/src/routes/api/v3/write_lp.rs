@@ -1,16 +1,19 @@
 //! `/api/v3/write_lp`: line protocol, compatible with InfluxDB 3.
 
+use std::sync::Arc;
+
 use axum::extract::Request;
 use axum::response::Response;
 use tidewire_points::Format;
-use tidewire_store::Store;
 
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, Write};
+use crate::context::ServerContext;
 use crate::request::Parameters;
-use crate::response::ApiError;
-use crate::routes::destination::Destination;
-use crate::routes::write::unit;
-use crate::routes::write_path::WriteContext;
+use crate::write_path::{DestinationName, PointWriter, precision_nanos};
+
+/// Makes the parser infer the unit from the magnitude of each timestamp.
+const INFERRED_UNIT: i64 = 0;
 
 /// Writes line protocol into a database, which is created if it does not exist.
 #[utoipa::path(
@@ -29,25 +32,27 @@ use crate::routes::write_path::WriteContext;
     )
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let take = async {
-        let unit = match parameters.get("precision") {
-            // The unit is inferred from the magnitude of each timestamp.
-            None | Some("auto") => 0,
-            Some(precision) => unit(precision)?,
-        };
-        let mut intake = WriteContext::new(caller, &parameters, &request)?;
-        if parameters.get("accept_partial").is_some_and(|value| value.eq_ignore_ascii_case("false"))
-        {
-            intake = intake.atomic()?;
-        }
-        let dest = move |store: &Store, caller: &Caller| {
-            Destination::bucket(store, caller, parameters.get("db"))
-        };
-        intake.take(&shared, request, dest, Format::Lines, unit).await?.reply_to_influxdb_2()
+    write(&context, caller, &parameters, request).await.map_err(ApiError::for_influxdb_2)
+}
+
+async fn write(
+    context: &Arc<ServerContext>,
+    caller: Caller,
+    parameters: &Parameters,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let unit_ns = match parameters.get("precision") {
+        None | Some("auto") => INFERRED_UNIT,
+        Some(precision) => precision_nanos(precision)?,
     };
-    take.await.map_err(ApiError::for_influxdb_2)
+    let destination = DestinationName::bucket(parameters.get("db"));
+    let mut writer = PointWriter::new(caller, destination, parameters, &request)?;
+    if parameters.get("accept_partial").is_some_and(|value| value.eq_ignore_ascii_case("false")) {
+        writer = writer.atomic()?;
+    }
+    writer.write_request(context, request, Format::Lines, unit_ns).await?.respond_to_influxdb_2()
 }

@@ -1,27 +1,26 @@
 //! `/api/v1/import`: imports an uploaded file, as `tidewire import` does.
+//!
+//! This file reads the parameters, and streams the body into a temporary file. `upload` imports
+//! that file, or shows a `preview` of it.
 
 mod preview;
+mod upload;
 
 use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
 
 use axum::extract::Request;
 use axum::response::Response;
 use hyper::body::Body as _;
-use serde_json::{Value, json};
-use tidewire_files::rows::{RowsError, Settings};
-use tidewire_files::{
-    Access, FileImport, FilesError, ImportError, Job, Report, TempSpace, import_all, import_in_turn,
-};
+use tidewire_files::rows::Settings;
 use tidewire_points::CsvOptions;
-use tidewire_store::{Store, StoreOptions};
 
-use crate::auth::{Authorized, Caller, Permission, Write};
+use crate::api_error::ApiError;
+use crate::auth::{Authorized, Write};
 use crate::request::{Parameters, RequestBody};
-use crate::response::{self, ApiError};
-use crate::routes::Shared;
+use crate::response;
+use upload::Upload;
 
 const MAX_FILE_BYTES: usize = 1 << 30;
 
@@ -42,38 +41,42 @@ const MAX_FILE_BYTES: usize = 1 << 30;
     responses((status = 200, description = "`tables` with `name` and `rows`, and `notes`.", content_type = "application/json"), ApiError)
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
     let name = parameters.file_name("tank.csv")?.to_owned();
-    let settings = settings(&parameters)?;
+    let settings = import_settings(&parameters)?;
     let is_preview = flag(&parameters, "preview")?;
-    if shared.store.shards().is_some() {
-        let text = "a sharded cluster imports no files: send the rows with `tidewire write`, or to POST /ingest";
+    if context.store.shards().is_some() {
+        let text = "a sharded cluster imports no files: send the rows with `tidewire write`, or \
+                    to POST /ingest";
         return Err(ApiError::new(501, text));
     }
     if request.body().size_hint().lower() > MAX_FILE_BYTES as u64 {
         return Err(too_large());
     }
-    let permit = shared.uploads.acquire().await?;
-    let (limit, ended) = (shared.options.max_request_bytes, shared.stream_ended(&caller));
-    let body = RequestBody::stream(request, limit, shared.memory.reservation(), ended)?;
+
+    let permit = context.upload_limiter.acquire().await?;
+    let body = context.stream_body(request, &caller)?;
     let job = move || {
+        // The file keeps its name, since that names the table. So it needs a folder of its own.
         let parent = tidewire_query::spill_directory();
         let folder = tempfile::Builder::new().prefix("tidewire-upload-").tempdir_in(&parent);
         let folder = folder.map_err(|error| cannot_store(&parent, &error))?;
         let file = folder.path().join(name);
-        receive(body, &file)?;
+        save_body(body, &file)?;
+
         let upload = Upload { file: &file, settings: &settings, caller };
-        let answer = if is_preview { upload.preview()? } else { upload.import(&shared)? };
-        Ok(response::value(&answer))
+        let answer = if is_preview { upload.preview()? } else { upload.import(&context)? };
+        Ok(response::json(&answer))
     };
-    permit.work(job).await?
+    permit.run_blocking(job).await?
 }
 
 fn too_large() -> ApiError {
-    let text = "an uploaded file may have at most 1 GiB: split it, or run `tidewire import` on the server's machine";
+    let text = "an uploaded file may have at most 1 GiB: split it, or run `tidewire import` on \
+                the server's machine";
     ApiError::new(413, text)
 }
 
@@ -82,9 +85,10 @@ fn cannot_store(path: &Path, error: &std::io::Error) -> ApiError {
     ApiError::new(500, text).hint("start the server with another TMPDIR")
 }
 
-fn receive(body: RequestBody, path: &Path) -> Result<(), ApiError> {
+fn save_body(body: RequestBody, path: &Path) -> Result<(), ApiError> {
     let failed = |error| cannot_store(path, &error);
-    let (mut file, mut bytes) = (File::create(path).map_err(failed)?, 0);
+    let mut file = File::create(path).map_err(failed)?;
+    let mut bytes = 0;
     body.for_each_chunk(|chunk, _| {
         bytes += chunk.len();
         if bytes > MAX_FILE_BYTES {
@@ -93,10 +97,11 @@ fn receive(body: RequestBody, path: &Path) -> Result<(), ApiError> {
         file.write_all(chunk).map_err(failed)?;
         Ok(chunk.len())
     })?;
-    match bytes {
-        0 => Err(ApiError::new(400, "the body is empty: send the file's content")),
-        _ => Ok(()),
+
+    if bytes == 0 {
+        return Err(ApiError::new(400, "the body is empty: send the file's content"));
     }
+    Ok(())
 }
 
 fn flag(parameters: &Parameters, name: &str) -> Result<bool, ApiError> {
@@ -107,147 +112,37 @@ fn flag(parameters: &Parameters, name: &str) -> Result<bool, ApiError> {
     }
 }
 
-fn settings(parameters: &Parameters) -> Result<Settings, ApiError> {
+fn import_settings(parameters: &Parameters) -> Result<Settings, ApiError> {
     let mut settings = Settings::default();
     settings.events = flag(parameters, "events")?;
-    let mut csv = CsvOptions::default();
-    for (name, value) in parameters.all() {
-        match name {
-            "name" | "table" | "events" | "sheet" | "db" | "preview" | "u" | "p" => {}
-            "exact" => settings
-                .exact
-                .extend(value.split(',').filter(|it| !it.is_empty()).map(str::to_owned)),
-            "measurement" => return Err(ApiError::new(400, "name the table with table=")),
-            _ if csv.set(name, value) => {}
-            _ => {
-                let meant = CsvOptions::meant(name).map(|it| format!(": did you mean {it}?"));
-                let text = format!("there is no parameter {name:?}{}", meant.unwrap_or_default());
-                return Err(ApiError::new(400, text));
-            }
-        }
-    }
-    (settings.options.reading, settings.options.tags) = (csv.reading(), csv.tags);
     settings.sheet = parameters.get("sheet").map(str::to_owned);
     settings.database = parameters.get("db").map(str::to_owned);
     settings.options.table = parameters.get("table").map(str::to_owned);
+
+    let mut csv = CsvOptions::default();
+    for (name, value) in parameters.all() {
+        match name {
+            // These are read elsewhere. `u` and `p` are the user and the password.
+            "name" | "table" | "events" | "sheet" | "db" | "preview" | "u" | "p" => {}
+            "exact" => {
+                let columns = value.split(',').filter(|column| !column.is_empty());
+                settings.exact.extend(columns.map(str::to_owned));
+            }
+            "measurement" => return Err(ApiError::new(400, "name the table with table=")),
+            _ => set_csv_option(&mut csv, name, value)?,
+        }
+    }
+    settings.options.reading = csv.reading();
+    settings.options.tags = csv.tags;
     Ok(settings)
 }
 
-/// A file that has arrived in a temporary folder.
-struct Upload<'a> {
-    file: &'a Path,
-    settings: &'a Settings,
-    caller: Caller,
-}
-
-impl Upload<'_> {
-    fn import(&self, shared: &Shared) -> Result<Value, ApiError> {
-        let report = self.run_job(&shared.store, |job| {
-            let report = import_in_turn(self.file, self.file, job, None, &mut |_, _| {});
-            for part in &report.parts {
-                if let Ok(FileImport::Rows(all)) = &part.result {
-                    shared.counts.stored.inc_by(all.rows);
-                    shared.counts.refused.inc_by(all.rejected);
-                }
-            }
-            report
-        })?;
-        Ok(summary(&report, self.file))
+fn set_csv_option(csv: &mut CsvOptions, name: &str, value: &str) -> Result<(), ApiError> {
+    let is_known = csv.set(name, value);
+    if is_known {
+        return Ok(());
     }
-
-    /// Imports into a temporary recording, so that a preview reads every format exactly as the import will.
-    fn preview(&self) -> Result<Value, ApiError> {
-        let parent = self.file.parent().unwrap_or(self.file);
-        let recording =
-            tempfile::tempdir_in(parent).map_err(|error| cannot_store(parent, &error))?;
-        let store = Store::open(recording.path(), StoreOptions::default())?;
-        let report =
-            self.run_job(&store, |job| import_all(self.file, job, None, &mut |_, _| {}))?;
-        store.close()?;
-        let preview = preview::of(&report, recording.path())
-            .map_err(|error| ApiError::new(500, format!("cannot show the rows: {error}")))?;
-        let mut answer = summary(&report, self.file);
-        answer["preview"] = json!(preview);
-        Ok(answer)
-    }
-
-    /// Runs an import with the caller's permissions. It fails unless the file has data.
-    fn run_job(
-        &self,
-        store: &Store,
-        import: impl FnOnce(&Job<'_>) -> Report<FileImport>,
-    ) -> Result<Report<FileImport>, ApiError> {
-        let file = self.file;
-        let caller = self.caller.clone();
-        let writer = self.caller.clone();
-        let forbidden = Arc::new(OnceLock::new());
-        let first_forbidden = forbidden.clone();
-        let may_write = move |name: &str| {
-            let may = writer.may_write(name);
-            if !may {
-                first_forbidden.get_or_init(|| name.to_owned());
-            }
-            may
-        };
-        let is_admin = caller.authorize(Permission::Admin("create retention policies")).is_ok();
-        let access = &Access::new(may_write, move |name| caller.may_read(name)).admin(is_admin);
-        let space =
-            &TempSpace { dir: tidewire_query::spill_directory(), max_bytes: MAX_FILE_BYTES as u64 };
-        let job = Job { store, rows: self.settings, messages: &Default::default(), access, space };
-        import(&job).require_data(file, counted).map_err(|error| match (error, forbidden.get()) {
-            (
-                ImportError::Rows(RowsError::Store(error))
-                | ImportError::Messages(FilesError::Store(error)),
-                _,
-            ) => error.into(),
-            (_, Some(name)) => ApiError::new(403, format!("this token may not write {name:?}")),
-            (error @ ImportError::TooLarge { .. }, _) => {
-                ApiError::new(413, without_folder(file, &error.text()))
-            }
-            (error @ ImportError::MessagesInCluster { .. }, _) => {
-                ApiError::new(501, without_folder(file, &error.text()))
-            }
-            (error, _) => ApiError::new(400, without_folder(file, &error.text())),
-        })
-    }
-}
-
-/// The user knows the file by its name alone.
-fn without_folder(file: &Path, text: &str) -> String {
-    let folder = format!("{}/", file.parent().unwrap_or(file).display());
-    text.replace(&folder, "")
-}
-
-fn summary(report: &Report<FileImport>, file: &Path) -> Value {
-    let (mut notes, mut known, mut tables) = (report.notes(file, counted), 0, Vec::new());
-    // Several members of an archive may have rows of one table.
-    let mut add = |name: &str, rows: u64| match tables.iter_mut().find(|(own, _)| own == name) {
-        Some((_, all)) => *all += rows,
-        None => tables.push((name.to_owned(), rows)),
-    };
-    for imported in report.parts.iter().filter_map(|part| part.result.as_ref().ok()) {
-        match imported {
-            FileImport::Rows(all) => {
-                all.tables.iter().for_each(|it| add(&it.name, it.rows));
-                known += all.known;
-            }
-            FileImport::Messages(all) => {
-                notes.extend(all.topics.iter().filter_map(|it| {
-                    Some(format!("{}: its fields are not known: {}", it.name, it.opaque.as_ref()?))
-                }));
-                all.topics.iter().for_each(|it| add(&it.name, it.messages));
-                known += all.known;
-            }
-        }
-    }
-    notes.extend((known > 0).then(|| format!("{} already imported", counted(known, "row"))));
-    let notes: Vec<String> =
-        notes.iter().map(|note| without_folder(file, note.trim_start())).collect();
-    let tables: Vec<_> =
-        tables.iter().map(|(name, rows)| json!({ "name": name, "rows": rows })).collect();
-    json!({ "tables": tables, "notes": notes })
-}
-
-fn counted(count: u64, thing: &str) -> String {
-    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
+    let suggestion = CsvOptions::meant(name).map(|meant| format!(": did you mean {meant}?"));
+    let text = format!("there is no parameter {name:?}{}", suggestion.unwrap_or_default());
+    Err(ApiError::new(400, text))
 }

@@ -1,4 +1,8 @@
-//! Describes a file that was imported into a temporary recording.
+//! The preview of an uploaded file, which was imported into a temporary recording: how it was read,
+//! and its first rows.
+//!
+//! If the file has no tags, the preview also suggests the columns that appear to tell several
+//! machines apart.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -33,17 +37,22 @@ pub struct Preview {
 }
 
 /// Returns `None` for a file of messages, which has no columns to choose from.
-pub fn of(report: &Report<FileImport>, recording: &Path) -> Result<Option<Preview>, QueryError> {
+pub fn describe(
+    report: &Report<FileImport>,
+    recording: &Path,
+) -> Result<Option<Preview>, QueryError> {
     let first = report.parts.iter().find_map(|part| match &part.result {
         Ok(FileImport::Rows(imported)) => Some((imported, imported.tables.first()?)),
         _ => None,
     });
     let Some((imported, table)) = first else { return Ok(None) };
+
     let engine = Engine::open_within(recording, QUERY_MEMORY_BYTES)?;
     let tags = engine.table(&table.name)?.tags().unwrap_or_default();
     let name = quote_identifier(&table.name);
     let shown =
         engine.sql_blocking(&format!("SELECT * FROM {name} ORDER BY time LIMIT {SHOWN_ROWS}"))?;
+
     let mut suggested_tags = Vec::new();
     if tags.is_empty() {
         let limit = MAX_SURVEYED_CELLS / shown.columns().len();
@@ -60,13 +69,15 @@ pub fn of(report: &Report<FileImport>, recording: &Path) -> Result<Option<Previe
     }))
 }
 
-/// The first column of the table is the time.
+/// The columns that appear to name machines. The table's first column must be the time.
 fn machine_columns(table: &Table) -> Vec<String> {
     let fields = table.schema().fields().iter().skip(1);
     let columns = fields.map(|field| {
         let kind = if field.data_type().is_numeric() { Kind::Number } else { Kind::Text };
         (field.name().as_str(), kind)
     });
+
+    // Labels of anomalies are no candidates.
     let mut survey = Survey::new(columns, None, |name| !LABELS.contains(&name));
     for row in table.float_rows() {
         if let Some(time) = nanoseconds(&row[0]) {

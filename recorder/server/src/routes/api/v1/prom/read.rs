@@ -1,36 +1,34 @@
-//! Prometheus remote read.
+//! `/api/v1/prom/read`: Prometheus remote read.
+//!
+//! A request has several queries, each with a time range and *matchers*, which are conditions on
+//! labels. Those on the metric's name select tables. The others select *series*, which are the
+//! combinations of tag values in a table.
+
+use std::ops::{ControlFlow, RangeInclusive};
 
 use axum::extract::Request;
 use axum::response::Response;
-use hyper::header::{CONTENT_ENCODING, HeaderValue, USER_AGENT};
-use regex::{Regex, RegexBuilder};
-use std::collections::HashSet;
-use std::ops::{ControlFlow, RangeInclusive};
-use tidewire_influxql::{Cells, Scan, SourceError, Table};
-use tidewire_points::prometheus::{
-    Comparison, Matcher, NON_FINITE, Query, ReadResponse, non_finite_value, read_request,
-};
+use hyper::HeaderMap;
+use hyper::header::USER_AGENT;
+use tidewire_influxql::{Scan, SourceError, Table};
+use tidewire_points::prometheus::{Query, ReadResponse, read_request};
 use tidewire_query::ReadScope;
 use tidewire_query::influxql::{Influx, Stopped};
 use tidewire_store::DATABASE;
 
-use super::compressed;
+use super::assume_snappy;
+use super::labels::{LabelMatcher, NAME_LABEL, NameStyle};
+use super::samples::{NANOS_PER_MILLI, PromSample, SampleFields};
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Read};
 use crate::query_registry::Cancellation;
 use crate::request::Parameters;
-use crate::response::{ApiError, Body, typed};
-
-const NAME_LABEL: &str = "__name__";
-
-const VALUE_FIELD: &str = "value";
-
-const MILLISECOND: i64 = 1_000_000;
+use crate::response::{self, ResponseBody};
 
 const MAX_REQUEST_BYTES: usize = 1 << 20;
 
-/// Matchers of one query. Each may be a regular expression of [`MAX_PATTERN_BYTES`], compiled.
+/// The matchers of one query are limited, since each may compile to megabytes.
 const MAX_MATCHERS: usize = 64;
-const MAX_PATTERN_BYTES: usize = 4 << 20;
 
 /// Serves Prometheus remote read. Each table or topic with a field `value` is a metric.
 #[utoipa::path(
@@ -43,89 +41,64 @@ const MAX_PATTERN_BYTES: usize = 4 << 20;
     )
 )]
 pub async fn post(
-    Authorized { shared, caller, .. }: Authorized<Read>,
+    Authorized { context, caller, .. }: Authorized<Read>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let agent = request.headers().get(USER_AGENT).map_or(&b""[..], HeaderValue::as_bytes);
-    let has_classic_names = agent.starts_with(b"Prometheus/2.");
-    let bytes = shared.receive(compressed(request)).await?.whole()?;
-    if bytes.len() > MAX_REQUEST_BYTES {
-        return Err(ApiError::new(
-            413,
-            format!("a read request may have at most {MAX_REQUEST_BYTES} bytes"),
-        ));
+    let name_style = name_style(request.headers());
+    let body = context.read_whole_body(assume_snappy(request)).await?;
+    if body.len() > MAX_REQUEST_BYTES {
+        let text = format!("a read request may have at most {MAX_REQUEST_BYTES} bytes");
+        return Err(ApiError::new(413, text));
     }
-    let queries = read_request(&bytes).map_err(|error| ApiError::new(400, error.to_string()))?;
-    let permit = shared.admit_query().await?;
-    let cancel = shared.register_query("prometheus", "remote read");
-    let (here, cancellation) = (shared.clone(), cancel.cancellation());
+    let queries = read_request(&body).map_err(ApiError::bad_request)?;
+
+    let permit = context.admit_query().await?;
+    let registered = context.register_query("prometheus", "remote read");
+    let cancellation = registered.cancellation();
     let job = move || {
         let database = parameters.get("db").unwrap_or(DATABASE);
-        let mut result = RemoteRead {
-            cancellation: &cancellation,
-            has_classic_names,
+        let mut read = RemoteRead {
+            cancellation,
+            name_style,
             response: ReadResponse::default(),
-            left: here.options.max_answer_rows,
+            rows_left: context.options.max_answer_rows,
         };
         for query in &queries {
-            result.add(&here.influx, database, &caller.read_scope(), query)?;
+            read.add_query(&context.influx, database, &caller.read_scope(), query)?;
         }
-        let bytes = result.response.into_bytes();
         snap::raw::Encoder::new()
-            .compress_vec(&bytes)
+            .compress_vec(&read.response.into_bytes())
             .map_err(|error| ApiError::new(413, format!("the result is too large: {error}")))
     };
-    let bytes = permit.work(job).await??;
-    drop(cancel);
-    let mut reply = typed(Body::Whole(Some(bytes.into())), "application/x-protobuf");
-    reply.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("snappy"));
-    Ok(reply)
+    let compressed = permit.run_blocking(job).await??;
+    drop(registered);
+
+    let mut response =
+        response::with_content_type(ResponseBody::whole(compressed), "application/x-protobuf");
+    response::set_content_encoding(&mut response, "snappy");
+    Ok(response)
 }
 
-struct RemoteRead<'a> {
-    cancellation: &'a Cancellation,
-    /// Prometheus 2 refuses a whole response for one name with a dot.
-    has_classic_names: bool,
+/// Prometheus 2 refuses a whole response for one name with a dot.
+fn name_style(headers: &HeaderMap) -> NameStyle {
+    match headers.get(USER_AGENT) {
+        Some(agent) if agent.as_bytes().starts_with(b"Prometheus/2.") => NameStyle::Classic,
+        _ => NameStyle::Utf8,
+    }
+}
+
+/// Builds the response to one request.
+struct RemoteRead {
+    cancellation: Cancellation,
+    name_style: NameStyle,
     response: ReadResponse,
-    /// The remaining sample budget.
-    left: usize,
+    /// How many more rows all queries together may read.
+    rows_left: usize,
 }
 
-struct LabelMatcher<'q> {
-    label: &'q str,
-    value: &'q str,
-    pattern: Option<Regex>,
-    expected: bool,
-}
-
-impl<'q> LabelMatcher<'q> {
-    fn new(matcher: &'q Matcher) -> Result<Self, ApiError> {
-        let pattern = match matcher.how {
-            Comparison::Equal | Comparison::NotEqual => None,
-            Comparison::Matches | Comparison::MatchesNot => {
-                let pattern = RegexBuilder::new(&format!("^(?:{})$", matcher.value))
-                    .size_limit(MAX_PATTERN_BYTES)
-                    .build();
-                Some(pattern.map_err(|error| ApiError::new(400, error.to_string()))?)
-            }
-        };
-        let expected = matches!(matcher.how, Comparison::Equal | Comparison::Matches);
-        Ok(Self { label: &matcher.name, value: &matcher.value, pattern, expected })
-    }
-
-    /// A missing label counts as empty.
-    fn matches(&self, found: &str) -> bool {
-        let same = match &self.pattern {
-            Some(pattern) => pattern.is_match(found),
-            None => found == self.value,
-        };
-        same == self.expected
-    }
-}
-
-impl RemoteRead<'_> {
-    fn add(
+impl RemoteRead {
+    fn add_query(
         &mut self,
         influx: &Influx,
         database: &str,
@@ -133,148 +106,136 @@ impl RemoteRead<'_> {
         query: &Query,
     ) -> Result<(), ApiError> {
         if query.matchers.len() > MAX_MATCHERS {
-            return Err(ApiError::new(
-                400,
-                format!("a query may have at most {MAX_MATCHERS} matchers"),
-            ));
+            let text = format!("a query may have at most {MAX_MATCHERS} matchers");
+            return Err(ApiError::new(400, text));
         }
-        if self.cancellation.is_cancelled() {
-            return Err(ApiError::new(408, Stopped.to_string()));
-        }
-        let tests = query.matchers.iter().map(LabelMatcher::new).collect::<Result<Vec<_>, _>>()?;
-        let (names, labels): (Vec<_>, Vec<_>) =
-            tests.into_iter().partition(|test| test.label == NAME_LABEL);
-        let first = query.start.saturating_mul(MILLISECOND);
-        let last = query.end.saturating_add(1).saturating_mul(MILLISECOND) - 1;
-        let is_classic = self.has_classic_names;
-        let metric = |name: &str| if is_classic { classic(name, ":") } else { name.to_owned() };
-        let is_wanted = |name: &str| names.iter().all(|test| test.matches(&metric(name)));
-        let read = influx.read_series(database, scope, is_wanted, |name, table| {
-            let read = self.read(&metric(name), table, &labels, first..=last);
-            read.map_or_else(ControlFlow::Break, ControlFlow::Continue)
+        self.check_cancellation()?;
+        let matchers =
+            query.matchers.iter().map(LabelMatcher::new).collect::<Result<Vec<_>, _>>()?;
+        let (name_matchers, label_matchers): (Vec<_>, Vec<_>) =
+            matchers.into_iter().partition(|matcher| matcher.label == NAME_LABEL);
+
+        // The range includes all of its last millisecond.
+        let first = query.start.saturating_mul(NANOS_PER_MILLI);
+        let last = query.end.saturating_add(1).saturating_mul(NANOS_PER_MILLI) - 1;
+
+        let style = self.name_style;
+        let is_wanted = |table: &str| {
+            name_matchers.iter().all(|matcher| matcher.matches(&style.metric_name(table)))
+        };
+        let visited = influx.read_series(database, scope, is_wanted, |name, table| {
+            match self.add_table(&style.metric_name(name), table, &label_matchers, first..=last) {
+                Ok(()) => ControlFlow::Continue(()),
+                Err(error) => ControlFlow::Break(error),
+            }
         });
-        if let ControlFlow::Break(error) = read.map_err(failed)? {
+        if let ControlFlow::Break(error) = visited.map_err(source_error)? {
             return Err(error);
         }
         self.response.end();
         Ok(())
     }
 
-    fn read(
+    fn add_table(
         &mut self,
         name: &str,
         table: &dyn Table,
-        labels: &[LabelMatcher<'_>],
+        matchers: &[LabelMatcher<'_>],
         times: RangeInclusive<i64>,
     ) -> Result<(), ApiError> {
-        let field = |name: &str| table.fields().iter().position(|field| field.name == name);
-        let fields: Vec<usize> = [VALUE_FIELD, NON_FINITE].into_iter().filter_map(field).collect();
-        if fields.is_empty() {
-            return Ok(());
-        }
-        table.prepare(&times).map_err(failed)?;
-        let names =
-            label_names(table.tags().iter().map(String::as_str).collect(), self.has_classic_names);
-        let tags: Vec<_> =
-            labels.iter().map(|test| names.iter().position(|it| it == test.label)).collect();
-        let (has_value, has_others) = (field(VALUE_FIELD).is_some(), field(NON_FINITE).is_some());
-        let mut series = table.alive();
-        series.retain(|series| {
-            labels
-                .iter()
-                .zip(&tags)
-                .all(|(test, tag)| test.matches(tag.map_or("", |tag| table.tag(*series, tag))))
-        });
+        let Some(fields) = SampleFields::find(table) else { return Ok(()) };
+        table.prepare(&times).map_err(source_error)?;
+        let metric = MetricTable { name, table, labels: self.name_style.label_names(table.tags()) };
         let scan = Scan {
-            series: &series,
-            fields: &fields,
+            series: &metric.matching_series(matchers),
+            fields: &fields.indices,
             times,
             newest_first: false,
             enough: None,
             sketches: false,
         };
-        let (mut latest, mut samples) = (None, Vec::new());
-        let Self { response, left, cancellation, .. } = self;
-        let mut end = |series: Option<usize>, samples: &mut Vec<(i64, f64)>| {
-            if let Some(series) = series.filter(|_| !samples.is_empty()) {
-                let labels =
-                    names.iter().enumerate().map(|(at, tag)| (&**tag, table.tag(series, at)));
-                response.add(labels.chain([(NAME_LABEL, name)]), samples.drain(..));
+
+        // The chunks of a series come one after the other, so it is complete when the next begins.
+        let mut current_series = None;
+        let mut samples = Vec::new();
+        let mut within_limits = Ok(());
+        let scanned = table.scan(&scan, &mut |series, chunk| {
+            if within_limits.is_err() {
+                return ControlFlow::Break(());
             }
-        };
-        let mut over = None;
-        table
-            .scan(&scan, &mut |series, chunk| {
-                if over.is_some() {
-                    return ControlFlow::Break(());
-                }
-                if latest != Some(series) {
-                    end(latest.replace(series), &mut samples);
-                }
-                for (row, time) in chunk.times.iter().enumerate() {
-                    let cells =
-                        |at: usize| chunk.columns[at].has(row).then_some(chunk.columns[at].cells);
-                    let value = match cells(0).filter(|_| has_value) {
-                        Some(Cells::Float(cells)) => cells[row],
-                        Some(Cells::Integer(cells)) => cells[row] as f64,
-                        Some(Cells::Unsigned(cells)) => cells[row] as f64,
-                        Some(Cells::Boolean(cells)) => f64::from(u8::from(cells[row])),
-                        _ => match cells(fields.len() - 1).filter(|_| has_others) {
-                            Some(Cells::String(cells))
-                                if let Some(value) = non_finite_value(cells[row]) =>
-                            {
-                                value
-                            }
-                            _ => continue,
-                        },
-                    };
-                    let time = time.div_euclid(MILLISECOND);
-                    match samples.last_mut() {
-                        // Prometheus allows one sample per millisecond.
-                        Some((before, last)) if *before == time => *last = value,
-                        _ => samples.push((time, value)),
-                    }
-                }
-                *left = left.saturating_sub(chunk.times.len());
-                if *left == 0 {
-                    over =
-                        Some(ApiError::new(413, "too many samples: select a shorter time range"));
-                } else if cancellation.is_cancelled() {
-                    over = Some(ApiError::new(408, Stopped.to_string()));
-                }
-                ControlFlow::Continue(())
-            })
-            .map_err(failed)?;
-        end(latest, &mut samples);
-        over.map_or(Ok(()), Err)
+            if let Some(previous) = current_series
+                && previous != series
+            {
+                metric.flush_series(previous, &mut samples, &mut self.response);
+            }
+            current_series = Some(series);
+            fields.append(chunk, &mut samples);
+            within_limits = self.spend_rows(chunk.times.len());
+            ControlFlow::Continue(())
+        });
+        scanned.map_err(source_error)?;
+        if let Some(series) = current_series {
+            metric.flush_series(series, &mut samples, &mut self.response);
+        }
+        within_limits
+    }
+
+    fn spend_rows(&mut self, rows: usize) -> Result<(), ApiError> {
+        self.rows_left = self.rows_left.saturating_sub(rows);
+        if self.rows_left == 0 {
+            return Err(ApiError::new(413, "too many samples: select a shorter time range"));
+        }
+        self.check_cancellation()
+    }
+
+    fn check_cancellation(&self) -> Result<(), ApiError> {
+        if self.cancellation.is_cancelled() {
+            return Err(ApiError::new(408, Stopped.to_string()));
+        }
+        Ok(())
     }
 }
 
-fn failed(error: impl Into<SourceError>) -> ApiError {
+/// A table under the names that Prometheus sees.
+struct MetricTable<'a> {
+    name: &'a str,
+    table: &'a dyn Table,
+    /// The label of each of the table's tags.
+    labels: Vec<String>,
+}
+
+impl MetricTable<'_> {
+    fn matching_series(&self, matchers: &[LabelMatcher<'_>]) -> Vec<usize> {
+        let mut series = self.table.alive();
+        for matcher in matchers {
+            let tag = self.labels.iter().position(|label| label == matcher.label);
+            series.retain(|&series| {
+                matcher.matches(tag.map_or("", |tag| self.table.tag(series, tag)))
+            });
+        }
+        series
+    }
+
+    /// Moves the samples of a series into the response, if it has any.
+    fn flush_series(
+        &self,
+        series: usize,
+        samples: &mut Vec<PromSample>,
+        response: &mut ReadResponse,
+    ) {
+        if samples.is_empty() {
+            return;
+        }
+        let labels = self
+            .labels
+            .iter()
+            .enumerate()
+            .map(|(tag, label)| (label.as_str(), self.table.tag(series, tag)));
+        response.add(labels.chain([(NAME_LABEL, self.name)]), samples.drain(..));
+    }
+}
+
+fn source_error(error: impl Into<SourceError>) -> ApiError {
     let error = error.into();
     ApiError::unavailable(&*error).unwrap_or_else(|| ApiError::new(500, error.to_string()))
-}
-
-/// The label of each tag. Tags that need no other name keep theirs; the others get underscores until they are unique.
-fn label_names(tags: Vec<&str>, is_classic: bool) -> Vec<String> {
-    let name = |tag: &str| if is_classic { classic(tag, "") } else { tag.to_owned() };
-    let mut taken: HashSet<String> =
-        tags.iter().chain([&NAME_LABEL]).map(|tag| (*tag).to_owned()).collect();
-    let unique = |tag: &str| {
-        let mut own = name(tag);
-        if own != tag || tag == NAME_LABEL {
-            while !taken.insert(own.clone()) {
-                own.push('_');
-            }
-        }
-        own
-    };
-    tags.into_iter().map(unique).collect()
-}
-
-/// Converts to a name of letters, digits, `_` and `also` that does not begin with a digit.
-fn classic(name: &str, also: &str) -> String {
-    let plain =
-        name.chars().map(|c| if c.is_ascii_alphanumeric() || also.contains(c) { c } else { '_' });
-    name.starts_with(|c: char| c.is_ascii_digit()).then_some('_').into_iter().chain(plain).collect()
 }

@@ -1,15 +1,18 @@
 //! Tells a client that points of its request overwrite each other.
+//!
+//! Unless a table is an event table, it keeps one value for each field, tags and time. A client
+//! that repeats a timestamp would otherwise lose data without noticing.
 
 use tidewire_store::Batch;
 
-/// Has their number, in the response of every write route.
+/// Every write route reports the number of such points in this response header.
 pub const OVERWRITTEN_HEADER: &str = "tidewire-overwritten";
 
 /// Points that overwrite a value of an earlier point of their request.
 #[derive(Debug, Default)]
 pub struct Overwriting {
     pub points: u64,
-    /// The first table that has any.
+    /// The first table that has such points.
     table: Option<String>,
 }
 
@@ -25,13 +28,14 @@ impl Overwriting {
     }
 
     pub fn warning(&self) -> Option<String> {
+        let table = self.table.as_ref()?;
         let points = match self.points {
             1 => "1 point overwrites".to_owned(),
             points => format!("{points} points overwrite"),
         };
         Some(format!(
-            "{points} values of the same request, with the same tags and time in {:?}: to keep every point, add events=true to the URL, or name the table in --events",
-            self.table.as_ref()?
+            "{points} values of the same request, with the same tags and time in {table:?}: \
+             to keep every point, add events=true to the URL, or name the table in --events"
         ))
     }
 }
