@@ -13,7 +13,7 @@ pub fn one_of(
     problems: &mut Problems,
 ) -> Option<&'static str> {
     let text = text(node, &format!("`{what}`"), problems)?;
-    let words: Vec<_> = words.iter().map(|one_of| (*one_of, *one_of)).collect();
+    let words: Vec<_> = words.iter().map(|word| (*word, *word)).collect();
     problems.choice(&text, &node.span, what, &words)
 }
 
