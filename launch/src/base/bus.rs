@@ -1,6 +1,9 @@
-//! The options of every command that joins the bus, and how it joins.
+//! The options of every command that joins the bus, and the functions that turn them into a
+//! participant, a type registry and a QoS profile.
+//!
+//! The doc comments of the clap structs are the text of `--help`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::ArgMatches;
@@ -17,7 +20,8 @@ use super::{output, ros};
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Bus")]
 pub struct Bus {
-    // IMPORTANT: it comes before `domain`, because clap removes an argument from the matches when it fills its field.
+    // IMPORTANT: it comes before `domain`, because clap removes an argument from the matches when
+    // it fills its field.
     #[command(flatten)]
     pub domain_source: DomainSource,
 
@@ -95,6 +99,7 @@ impl Bus {
         registry(&self.types)
     }
 
+    /// Loads the QoS profile that `--qos` names.
     pub fn profile(&self) -> anyhow::Result<Option<Profile>> {
         profile(self.qos.as_deref())
     }
@@ -110,7 +115,7 @@ pub fn join(
     build(Participant::builder(), domain, name, network, qos)
 }
 
-/// As [`join`], but over DDS only, also between processes of this host.
+/// Joins like [`join`], but without shared memory: DDS also carries the samples within this host.
 pub fn join_dds(
     domain: u16,
     name: &str,
@@ -121,7 +126,7 @@ pub fn join_dds(
     build(builder, domain, name, network, qos)
 }
 
-/// As [`join`], with a builder that the caller has configured.
+/// Joins like [`join`], with a builder that the caller has configured.
 pub fn build(
     builder: Builder,
     domain: u16,
@@ -129,12 +134,15 @@ pub fn build(
     network: &Network,
     qos: Option<&str>,
 ) -> anyhow::Result<Participant> {
+    // The settings of ROS 2 only affect participants that are built afterwards.
     ros::impose(network, qos)?;
-    let builder = builder.domain(domain).name(name);
-    let builder = builder.profile(profile(qos)?).peers(network.peers.clone());
-    let interfaces = network.interfaces.iter();
-    interfaces
-        .fold(builder, |builder, interface| builder.interface(interface.clone()))
+
+    let mut builder =
+        builder.domain(domain).name(name).profile(profile(qos)?).peers(network.peers.clone());
+    for interface in &network.interfaces {
+        builder = builder.interface(interface.clone());
+    }
+    builder
         .build()
         .with_context(|| format!("cannot join domain {domain} as `{name}`"))
         .remedy("run `tidewire doctor`: it checks multicast, socket buffers and shared memory")
@@ -143,7 +151,8 @@ pub fn build(
 /// Warnings name this many unusable files of a folder, and count the rest.
 const MAX_NAMED_FILES: usize = 10;
 
-/// The shipped types and those in `dirs`. An unusable file is skipped with a warning on standard error.
+/// The shipped types and those in `dirs`. An unusable file is skipped with a warning on standard
+/// error.
 pub fn registry(dirs: &[PathBuf]) -> anyhow::Result<TypeRegistry> {
     let mut registry = tidewire_types::registry();
     // Files of one folder may include those of another.
@@ -151,32 +160,47 @@ pub fn registry(dirs: &[PathBuf]) -> anyhow::Result<TypeRegistry> {
         registry.include_dir(dir);
     }
     for dir in dirs {
-        let cannot = || format!("cannot use the types in {}", dir.display());
-        let loaded = registry.load(dir).with_context(cannot)?;
-        // An installed package of ROS 2 may use types of one that comes later, and its user cannot correct it.
-        if dir.parent().is_some_and(|share| share.join("ament_index").is_dir()) {
-            loaded.unusable.iter().for_each(|error| tracing::info!("{}", error.brief()));
-            continue;
-        }
-        let mut unusable = loaded.unusable.into_iter();
-        if !dir.is_dir() || loaded.types.is_empty() {
-            // Without any usable type, the first error is fatal.
-            unusable.next().map_or(Ok(()), Err).with_context(cannot)?;
-        }
-        for error in unusable.by_ref().take(MAX_NAMED_FILES) {
-            output::note(&format!("warning: {}", error.brief()));
-        }
-        let more = unusable.len();
-        if more > 0 {
-            let dir = dir.display();
-            output::note(&format!(
-                "warning: {more} more of the files in {dir} cannot be used; `tidewire idl check {dir}` names all"
-            ));
-        }
+        load_types(&mut registry, dir)
+            .with_context(|| format!("cannot use the types in {}", dir.display()))?;
     }
     Ok(registry)
 }
 
+/// Adds the types of one folder or file to `registry`.
+fn load_types(registry: &mut TypeRegistry, path: &Path) -> anyhow::Result<()> {
+    let loaded = registry.load(path)?;
+
+    // An installed package of ROS 2 may use types of one that comes later, and its user cannot
+    // correct it.
+    let is_ros_package = path.parent().is_some_and(|share| share.join("ament_index").is_dir());
+    if is_ros_package {
+        for error in &loaded.unusable {
+            tracing::info!("{}", error.brief());
+        }
+        return Ok(());
+    }
+
+    // Errors are tolerated only in a folder that also has a usable type.
+    let mut unusable = loaded.unusable.into_iter();
+    let errors_are_fatal = !path.is_dir() || loaded.types.is_empty();
+    if errors_are_fatal && let Some(error) = unusable.next() {
+        return Err(error.into());
+    }
+
+    for error in unusable.by_ref().take(MAX_NAMED_FILES) {
+        output::note(&format!("warning: {}", error.brief()));
+    }
+    let more = unusable.len();
+    if more > 0 {
+        let dir = path.display();
+        output::note(&format!(
+            "warning: {more} more of the files in {dir} cannot be used; `tidewire idl check {dir}` names all"
+        ));
+    }
+    Ok(())
+}
+
+/// Loads the QoS profile that `spec` names: `FILE[::PROFILE]`, or a shipped profile.
 pub fn profile(spec: Option<&str>) -> anyhow::Result<Option<Profile>> {
     spec.map(|spec| tidewire_qos::load(spec).with_context(|| format!("cannot use QoS `{spec}`")))
         .transpose()

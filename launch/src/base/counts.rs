@@ -1,4 +1,8 @@
-//! The state that a running node shares with the process that runs it.
+//! The state that a running node shares with its runner: a foreground command, or the threads that
+//! talk to the launcher.
+//!
+//! The node's report flows out through it. The launcher's overview, the resource manager's settings
+//! and the user's pause flow in.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -12,26 +16,28 @@ use tidewire_store::Store;
 use super::control::Report;
 use super::neighbour::Neighbourhood;
 
-type Source = Box<dyn Fn() -> Report + Send + Sync>;
+type ReportSource = Box<dyn Fn() -> Report + Send + Sync>;
 
-/// Connects a node with its runner: the node's counts, an overview of the other nodes, and the resource manager's settings.
+/// Connects a node with its runner. All clones share the same state.
 #[derive(Clone, Default)]
 pub struct Counts {
-    source: Arc<Mutex<Option<Source>>>,
+    source: Arc<Mutex<Option<ReportSource>>>,
     neighbours: Arc<Mutex<Neighbourhood>>,
-    /// As in [`Tuning`]; 0 for `None`.
+    /// A viewer displays one in this many samples; 0 means all of them.
     shows: Arc<AtomicU32>,
+    /// The commit interval that the resource manager wants for a recorder; 0 leaves it unchanged.
     commit_ms: Arc<AtomicU32>,
     pause: PauseSwitch,
 }
 
 impl Counts {
-    /// Sets the function that reads the node's counts from now on.
+    /// Sets the function that builds the node's report from now on. This drops the previous
+    /// function, and with it whatever that has captured.
     pub fn provide(&self, source: impl Fn() -> Report + Send + Sync + 'static) {
         *self.source.lock() = Some(Box::new(source));
     }
 
-    /// The counts now; empty before the node has any.
+    /// Builds the current report. It is empty until the node has called [`Self::provide`].
     pub fn get(&self) -> Report {
         self.source.lock().as_ref().map(|source| source()).unwrap_or_default()
     }
@@ -58,7 +64,7 @@ impl Counts {
         &self.shows
     }
 
-    /// Pauses the node, if it is a recorder.
+    /// The switch that pauses the node, if it is a recorder.
     pub fn pause(&self) -> &PauseSwitch {
         &self.pause
     }

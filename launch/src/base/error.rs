@@ -1,4 +1,11 @@
-//! Errors of commands: message, causes, remedies and exit code.
+//! How a command fails. Commands return `anyhow` errors, and [`report`] prints them in one form and
+//! picks the exit code:
+//!
+//! ```text
+//! error: cannot write
+//!   because: the disk is full
+//!   try: free some space
+//! ```
 
 use std::fmt;
 use std::path::Path;
@@ -20,25 +27,27 @@ impl Usage {
     }
 }
 
-/// An error with a remedy, see [`Remedy::remedy`].
+/// Stands in for `source` in a chain of errors, with the same message and the same causes. Only
+/// [`render`] sees the remedy.
 #[derive(Debug)]
-struct Hint {
-    text: String,
+struct ErrorWithRemedy {
+    remedy: String,
     source: anyhow::Error,
 }
 
-impl fmt::Display for Hint {
+impl fmt::Display for ErrorWithRemedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.source)
     }
 }
 
-impl std::error::Error for Hint {
+impl std::error::Error for ErrorWithRemedy {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         self.source.source()
     }
 }
 
+/// Attaches advice to an error, which is printed after `try:`.
 pub trait Remedy<T> {
     /// `hint` is a sentence in the imperative.
     fn remedy(self, hint: impl Into<String>) -> anyhow::Result<T>;
@@ -46,23 +55,27 @@ pub trait Remedy<T> {
 
 impl<T, E: Into<anyhow::Error>> Remedy<T> for Result<T, E> {
     fn remedy(self, hint: impl Into<String>) -> anyhow::Result<T> {
-        self.map_err(|e| Hint { text: hint.into(), source: e.into() }.into())
+        self.map_err(|error| ErrorWithRemedy { remedy: hint.into(), source: error.into() }.into())
     }
 }
 
-/// The command has already printed its negative result, such as the problems that a check found: exit code 1.
+/// The command has already printed its negative result, such as the problems that a check found:
+/// exit code 1.
 #[derive(Debug, thiserror::Error)]
 #[error("the problems above")]
 pub struct AlreadyReported;
 
-/// Fails with exit code 1 if a command skipped damaged parts of a recording. Warnings have already named them.
+/// Fails with exit code 1 if a command skipped damaged parts of a recording. Warnings have already
+/// named them.
 pub fn left_out(damaged: u64, dir: &Path) -> anyhow::Result<()> {
     let parts = match damaged {
         0 => return Ok(()),
         1 => "1 damaged part was".to_owned(),
         n => format!("{n} damaged parts were"),
     };
-    let (lacks, dir) = (Share::lacks(dir), dir.display());
+    // In a sharded cluster, the skipped parts may be those of groups that are not reachable.
+    let lacks = Share::lacks(dir);
+    let dir = dir.display();
     if let Some(lacks) = lacks {
         return Err(anyhow!("the result is incomplete: {lacks}")).remedy(format!(
             "start all groups, and set TIDEWIRE_CLUSTER_SECRET if they have one; `tidewire verify -d {dir}` finds damaged files"
@@ -84,23 +97,20 @@ pub fn report(error: &anyhow::Error) -> u8 {
 /// An error with its causes and its remedies, a line each.
 pub fn render(error: &anyhow::Error) -> String {
     let mut text = format!("error: {error}\n");
-    let mut last = error.to_string();
+    let mut previous = error.to_string();
     for cause in error.chain().skip(1) {
         let cause = cause.to_string();
         // Many errors already quote their source.
-        if !last.contains(&cause) {
+        if !previous.contains(&cause) {
             text.push_str(&format!("  because: {cause}\n"));
         }
-        last = cause;
+        previous = cause;
     }
-    let mut hints = Vec::new();
+
     for cause in error.chain() {
-        if let Some(hint) = cause.downcast_ref::<Hint>() {
-            hints.push(hint.text.clone());
+        if let Some(ErrorWithRemedy { remedy, .. }) = cause.downcast_ref() {
+            text.push_str(&format!("  try: {remedy}\n"));
         }
-    }
-    for hint in hints {
-        text.push_str(&format!("  try: {hint}\n"));
     }
     text
 }

@@ -1,4 +1,8 @@
-//! Makes this process obey the [settings of ROS 2](tidewire_ros::settings) that decide who hears it.
+//! Makes this process obey the [settings of ROS 2](tidewire_ros::settings): the environment
+//! variables that choose the domain, the range of discovery and the security of ROS 2 nodes.
+//!
+//! They apply only after [`obey`], as with `--ros`. The "reach" is the set of hosts that they let a
+//! participant talk to. The "choices" are what the user's own options decide, such as `--peer`.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -18,22 +22,26 @@ use super::output;
 static OBEYS: AtomicBool = AtomicBool::new(false);
 static ONLY_LISTENS: AtomicBool = AtomicBool::new(false);
 
-/// From now on the settings apply. They are checked when the bus is joined, so a command that works on files is never stopped.
+/// From now on the settings apply. They are checked when the bus is joined, so a command that works
+/// on files is never stopped.
 pub fn obey() {
     OBEYS.store(true, Ordering::Relaxed);
 }
 
-/// Declares that this process publishes nothing that a robot would act on, so that it may answer hosts that it has not named.
+/// Declares that this process publishes nothing that a robot would act on, so that it may answer
+/// hosts that it has not named.
 pub fn only_listen() {
     ONLY_LISTENS.store(true, Ordering::Relaxed);
 }
 
-/// Imposes the settings on all participants, if this process obeys them. It must come before the first participant.
+/// Imposes the settings on all participants, if this process obeys them. It must come before the
+/// first participant.
 pub fn impose(network: &Network, qos: Option<&str>) -> anyhow::Result<()> {
     if !OBEYS.load(Ordering::Relaxed) {
         return Ok(());
     }
     let resolved = with_remedy(Settings::of_process().resolve(choices(network, qos)?))?;
+    // Only the first call of a process takes effect, so the warnings are printed once.
     if resolved.scope.impose() {
         for warning in resolved.warnings {
             output::note(&format!("warning: {warning}"));
@@ -47,6 +55,7 @@ pub fn domain() -> anyhow::Result<Option<u16>> {
     with_remedy(Settings::of_process().domain())
 }
 
+/// Attaches the remedy that the error itself proposes.
 pub fn with_remedy<T>(result: Result<T, SettingsError>) -> anyhow::Result<T> {
     result.or_else(|error| {
         let remedy = error.remedy();
@@ -68,6 +77,7 @@ pub fn choices(network: &Network, qos: Option<&str>) -> anyhow::Result<Choices> 
     })
 }
 
+/// Tells how far the interfaces and peers that the user has named lead.
 fn named_network(network: &Network) -> NamedNetwork {
     let names: Vec<&String> = network.interfaces.iter().chain(&network.peers).collect();
     if names.is_empty() {
@@ -97,9 +107,14 @@ pub fn explanation(bus: &Bus) -> Option<String> {
         Ok(resolved) => unusual_reach(&resolved, choices),
         Err(error) => return Some(format!("{error}; {}", error.remedy())),
     };
-    let domain = settings.domain().ok().flatten().filter(|domain| *domain != bus.domain);
-    let domain = domain.map(|domain| format!("ROS 2 nodes of this shell are in domain {domain}"));
-    let facts: Vec<String> = domain.into_iter().chain(reach).collect();
+
+    let mut facts = Vec::new();
+    if let Ok(Some(domain)) = settings.domain()
+        && domain != bus.domain
+    {
+        facts.push(format!("ROS 2 nodes of this shell are in domain {domain}"));
+    }
+    facts.extend(reach);
     if facts.is_empty() {
         return None;
     }

@@ -1,4 +1,7 @@
-//! Commands on a folder that has only one group's share of a sharded cluster.
+//! Helps commands that are given the folder of one recorder of a sharded cluster.
+//!
+//! Such a folder holds only a "share": the series of one replica group. A command can fetch the
+//! rest from the other groups, warn that its result is partial, or refuse to run.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,11 +14,13 @@ use super::Remedy;
 /// The environment variable with the shared secret of a cluster.
 pub const SECRET_ENV: &str = "TIDEWIRE_CLUSTER_SECRET";
 
+/// The cluster's secret. An empty variable counts as unset.
 pub fn secret() -> Option<String> {
     std::env::var(SECRET_ENV).ok().filter(|secret| !secret.is_empty())
 }
 
-/// Connects queries on a folder to the other groups.
+/// Connects queries on a folder to the other groups. The store calls this as its hook for finding
+/// shards, which fixes the signature.
 pub fn find(dir: &Path) -> Result<Arc<dyn Shards>, String> {
     match ShardClient::of(dir, &secret().unwrap_or_default()) {
         Ok(Some(client)) => Ok(Arc::new(client)),
@@ -24,14 +29,19 @@ pub fn find(dir: &Path) -> Result<Arc<dyn Shards>, String> {
     }
 }
 
-/// For commands that read the folder's own files alone.
+/// Warns that data is missing if `dir` is a share. Commands that read only the folder's own files
+/// call this.
 pub fn warn_if_share(dir: &Path) {
     if let Some(lacks) = Share::lacks(dir) {
         tracing::warn!("{lacks}");
     }
 }
 
-/// For commands that would write rows of any group into the folder. `instead` is the remedy.
-pub fn refuse_share(dir: &Path, instead: &str) -> anyhow::Result<()> {
-    Share::lacks(dir).map_or(Ok(()), |lacks| Err(anyhow::anyhow!(lacks)).remedy(instead))
+/// Fails if `dir` is a share. Commands that would write rows of any group into the folder call
+/// this.
+pub fn refuse_share(dir: &Path, remedy: &str) -> anyhow::Result<()> {
+    match Share::lacks(dir) {
+        Some(lacks) => Err(anyhow::anyhow!(lacks)).remedy(remedy),
+        None => Ok(()),
+    }
 }

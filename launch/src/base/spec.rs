@@ -14,16 +14,17 @@ use super::bus::{self, Bus, Network};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeSpec {
-    /// Full name, its participant's name: `site/name`.
+    /// The full name `site/name`, which is also the name of the node's participant.
     pub name: String,
+    /// The name of a built-in kind, such as `pump`.
     pub kind: String,
     pub domain: u16,
     pub network: Network,
     /// IDL search paths.
     pub types: Vec<PathBuf>,
-    /// `FILE[::PROFILE]`.
+    /// The QoS profile: `FILE[::PROFILE]`, or the name of a shipped one.
     pub qos: Option<String>,
-    /// Topic name in code → on the bus.
+    /// Maps the name that the node's code uses for a topic to its name on the bus.
     pub remap: BTreeMap<String, String>,
     /// Full names of participants that must read before the first sample is written.
     pub wait_for: Vec<String>,
@@ -31,12 +32,14 @@ pub struct NodeSpec {
     pub params: serde_json::Value,
     /// The resources that its launch file declares.
     pub resources: Resources,
-    /// The address of its HTTP server before a restart, where open dashboards reconnect. It is reused if any free port will do.
+    /// The address of its HTTP server before a restart, where open dashboards reconnect. It is
+    /// reused if any free port will do.
     pub was_at: Option<SocketAddr>,
 }
 
 impl NodeSpec {
-    /// A node of a command, called `name` unless the arguments name it.
+    /// Specifies the node that a command runs in the foreground. It is called `name`, unless
+    /// `--name` is given.
     pub fn of(bus: &Bus, name: &str, kind: &str, params: serde_json::Value) -> Self {
         Self {
             name: bus.name.clone().unwrap_or_else(|| name.into()),
@@ -50,6 +53,7 @@ impl NodeSpec {
         }
     }
 
+    /// Joins the node's domain under the node's name.
     pub(crate) fn join(&self) -> anyhow::Result<Participant> {
         bus::join(self.domain, &self.name, &self.network, self.qos.as_deref())
     }
@@ -65,7 +69,7 @@ impl NodeSpec {
 pub struct BusSpec {
     pub domain: u16,
     pub network: Network,
-    /// `FILE[::PROFILE]`.
+    /// The QoS profile: `FILE[::PROFILE]`, or the name of a shipped one.
     pub qos: Option<String>,
     /// Whether the settings of ROS 2 apply.
     #[serde(default)]

@@ -1,4 +1,5 @@
-//! Makes standard input and output behave like files, so that a command needs no code of its own for `-`.
+//! Makes standard input and output behave like files, so that a command needs no code of its own
+//! for `-`.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, PipeReader, Seek};
@@ -15,9 +16,11 @@ use super::output;
 /// The path that a command gets for `-` as a file to read.
 pub const INPUT: &str = "/dev/stdin";
 
-/// The path that a command gets for `-` as a file to write. IMPORTANT: open it, and never rename a file onto it.
+/// The path that a command gets for `-` as a file to write. IMPORTANT: open it, and never rename a
+/// file onto it.
 pub const OUTPUT: &str = "/dev/stdout";
 
+/// Whether standard output was a terminal before [`FileOutput`] replaced it with a pipe.
 static OUTPUT_GOES_TO_TERMINAL: AtomicBool = AtomicBool::new(false);
 
 pub fn is_input(path: &Path) -> bool {
@@ -28,8 +31,8 @@ pub fn is_output(path: &Path) -> bool {
     path == Path::new(OUTPUT)
 }
 
-/// Replaces standard input with a copy on disk, because formats are detected and read in several passes.
-/// The copy has no name, so nothing is left however the process ends.
+/// Replaces standard input with a copy on disk, because formats are detected and read in several
+/// passes. The copy has no name, so nothing is left however the process ends.
 pub fn spool_input() -> anyhow::Result<()> {
     if io::stdin().is_terminal() {
         output::note("reading standard input; press Ctrl-D at its end");
@@ -74,9 +77,12 @@ pub enum WhenUnread {
 
 /// Reserves standard output for a file. What the command prints goes to standard error.
 ///
-/// The file passes through a pipe: opening the real stream by its path would truncate the target of `>>`, and fails for a socket.
+/// The file passes through a pipe: opening the real stream by its path would truncate the target of
+/// `>>`, and fails for a socket.
 pub struct FileOutput {
+    /// The real standard output, which `finish` puts back.
     original: OwnedFd,
+    /// The thread that copies the pipe to the real standard output.
     forwarder: JoinHandle<io::Result<()>>,
 }
 
@@ -85,9 +91,11 @@ impl FileOutput {
         let original = io::stdout().as_fd().try_clone_to_owned()?;
         OUTPUT_GOES_TO_TERMINAL.store(original.is_terminal(), Ordering::Relaxed);
         let target = File::from(original.try_clone()?);
+
         let (reader, writer) = io::pipe()?;
         rustix::stdio::dup2_stdout(&writer)?;
         output::print_to_standard_error();
+
         let thread = std::thread::Builder::new().name("stdout".into());
         let forwarder = thread.spawn(move || forward(reader, target, when_unread))?;
         Ok(Self { original, forwarder })
@@ -95,6 +103,7 @@ impl FileOutput {
 
     /// Waits until all is written. The command must have closed the file.
     pub fn finish(self) -> anyhow::Result<()> {
+        // This closes the last writing end of the pipe, which ends the forwarder.
         rustix::stdio::dup2_stdout(&self.original)?;
         let forwarded =
             self.forwarder.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
@@ -103,11 +112,13 @@ impl FileOutput {
 }
 
 fn forward(mut pipe: PipeReader, mut target: File, when_unread: WhenUnread) -> io::Result<()> {
-    // Between files, `io::copy` would splice, which notices a closed reader before there is anything to write.
+    // Between files, `io::copy` would splice, which notices a closed reader before there is
+    // anything to write.
     let source: &mut dyn io::Read = &mut pipe;
     match io::copy(source, &mut target) {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => match when_unread {
             WhenUnread::Exit => std::process::exit(0),
+            // The pipe is still drained, so that the command's writes succeed.
             WhenUnread::Continue => io::copy(&mut pipe, &mut io::sink()).map(drop),
         },
         copied => copied.map(drop),

@@ -4,7 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Asks a node to stop, from any thread or signal.
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+
+/// The exit code that shells use for a process that SIGINT has ended: 128 + 2.
+const INTERRUPTED_EXIT_CODE: i32 = 130;
+
+/// A signal handler only sets the flag and wakes no thread, so waiting means polling.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Asks a node to stop, from any thread or signal. All clones share one flag.
 #[derive(Clone, Debug, Default)]
 pub struct Stop(Arc<AtomicBool>);
 
@@ -12,20 +20,23 @@ impl Stop {
     /// A flag that SIGINT, SIGTERM and SIGHUP set.
     pub fn on_signals() -> anyhow::Result<Self> {
         let stop = Self::default();
-        for signal in
-            [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM, signal_hook::consts::SIGHUP]
-        {
+        for signal in [SIGINT, SIGTERM, SIGHUP] {
             signal_hook::flag::register(signal, stop.0.clone())?;
         }
         Ok(stop)
     }
 
-    /// As [`Stop::on_signals`], but a second signal exits at once, so that a user can end a node that hangs.
+    /// A flag that SIGINT and SIGTERM set. A second signal exits at once, so that a user can end a
+    /// node that hangs.
     pub fn at_keyboard() -> anyhow::Result<Self> {
         let stop = Self::default();
-        for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
-            // In this order: the first signal finds the flag unset.
-            signal_hook::flag::register_conditional_shutdown(signal, 130, stop.0.clone())?;
+        for signal in [SIGINT, SIGTERM] {
+            // The handlers run in this order, so the first signal finds the flag unset.
+            signal_hook::flag::register_conditional_shutdown(
+                signal,
+                INTERRUPTED_EXIT_CODE,
+                stop.0.clone(),
+            )?;
             signal_hook::flag::register(signal, stop.0.clone())?;
         }
         Ok(stop)
@@ -47,7 +58,7 @@ impl Stop {
     /// Sleeps until the flag is set or `done` returns true.
     pub fn wait_or(&self, mut done: impl FnMut() -> bool) {
         while !self.is_set() && !done() {
-            std::thread::sleep(Duration::from_millis(20));
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }

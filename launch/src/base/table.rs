@@ -1,18 +1,24 @@
 //! Lays out a table within a given width. No cell is cut.
+//!
+//! A table that is too wide gives way in up to three steps:
+//! 1. It loses its optional columns, from the right.
+//! 2. Its last column wraps in place, if that makes it fit.
+//! 3. Otherwise the columns that do not fit move below each row, as `title: value`.
 
 use super::wrap::{self, width};
 
+/// The spaces between two columns.
 const GAP: usize = 2;
 
 /// The last column wraps in place if it gets at least this width.
-const MIN_WRAPPED: usize = 24;
+const MIN_WRAPPED_WIDTH: usize = 24;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Column<'a> {
     pub title: &'a str,
     /// Numbers are right-aligned, and are the last to leave their column.
     is_number: bool,
-    /// Left out of a table that is too wide.
+    /// The column is left out of a table that is too wide.
     is_optional: bool,
     /// The title is the name of a user's column, whose case matters.
     is_name: bool,
@@ -35,94 +41,148 @@ impl<'a> Column<'a> {
     }
 }
 
-/// The lines of a table, the titles first. One that is wider than `limit` loses its optional columns, from the right. If that is not
-/// enough, its last column wraps, or the columns that do not fit move below each row, as `title: value`.
+/// The lines of a table that should be at most `limit` wide. The first line has the titles.
 pub fn lines(columns: &[Column<'_>], rows: &[Vec<String>], limit: usize) -> Vec<String> {
-    let Layout { widths, shown, below } = Layout::new(columns, rows, limit);
-    let line = |cells: &[&str]| {
-        let padded = shown.iter().zip(cells).map(|(at, cell)| {
-            let padding = " ".repeat(widths[*at].saturating_sub(width(cell)));
-            if columns[*at].is_number { padding + *cell } else { format!("{cell}{padding}") }
-        });
-        padded.collect::<Vec<_>>().join(&" ".repeat(GAP)).trim_end().to_owned()
-    };
-    let mut out = vec![line(&shown.iter().map(|at| columns[*at].title).collect::<Vec<_>>())];
+    let layout = TableLayout::new(columns, rows, limit);
+    let last_width = layout.shown.last().map_or(0, |placed| placed.width);
+    let titles: Vec<&str> = layout.shown.iter().map(|placed| placed.column.title).collect();
+
+    let mut lines = vec![layout.aligned_line(&titles)];
     for row in rows {
-        let mut cells: Vec<&str> = shown.iter().map(|at| cell(row, *at)).collect();
-        let room = shown.last().map_or(0, |at| widths[*at]);
-        for part in wrap::lines(cells.pop().unwrap_or_default(), room, room) {
-            out.push(line(&[&cells[..], &[part]].concat()));
+        let mut cells: Vec<&str> = layout.shown.iter().map(|placed| placed.cell(row)).collect();
+        let last_cell = cells.pop().unwrap_or_default();
+        for part in wrap::lines(last_cell, last_width, last_width) {
+            lines.push(layout.aligned_line(&[&cells[..], &[part]].concat()));
+            // The further lines of a wrapped cell stand alone.
             cells.fill("");
         }
-        let moved = below.iter().map(|at| (columns[*at], cell(row, *at)));
-        out.extend(labelled(moved, limit));
+        lines.extend(layout.lines_below(row, limit));
     }
-    out
+    lines
 }
 
-fn cell(row: &[String], at: usize) -> &str {
-    row.get(at).map_or("", String::as_str)
+/// A column with the width that it gets.
+struct PlacedColumn<'a> {
+    column: Column<'a>,
+    /// The position of its cell in each row.
+    index: usize,
+    width: usize,
 }
 
-/// Where the columns go, by their indices.
-struct Layout {
-    widths: Vec<usize>,
-    shown: Vec<usize>,
-    below: Vec<usize>,
+impl PlacedColumn<'_> {
+    /// A row that is too short has empty cells at its end.
+    fn cell<'r>(&self, row: &'r [String]) -> &'r str {
+        row.get(self.index).map_or("", String::as_str)
+    }
+
+    /// Whether every cell can be wrapped to `room`. A word that is wider prevents that.
+    fn can_wrap(&self, rows: &[Vec<String>], room: usize) -> bool {
+        if room < MIN_WRAPPED_WIDTH || self.column.is_number {
+            return false;
+        }
+        let mut parts = rows.iter().flat_map(|row| wrap::lines(self.cell(row), room, room));
+        parts.all(|part| width(part) <= room)
+    }
 }
 
-impl Layout {
-    fn new(columns: &[Column<'_>], rows: &[Vec<String>], limit: usize) -> Self {
-        let cells = |at: usize| rows.iter().map(move |row| cell(row, at));
-        let widest = |at| cells(at).map(width).fold(width(columns[at].title), usize::max);
-        let mut widths: Vec<usize> = (0..columns.len()).map(widest).collect();
-        let total = |shown: &[usize]| {
-            shown.iter().map(|at| widths[*at] + GAP).sum::<usize>().saturating_sub(GAP)
-        };
-        let mut all: Vec<usize> = (0..columns.len()).collect();
-        while total(&all) > limit
-            && let Some(optional) = all.iter().rposition(|at| columns[*at].is_optional)
+/// The width of columns that stand side by side.
+fn total_width(columns: &[PlacedColumn<'_>]) -> usize {
+    let with_gaps: usize = columns.iter().map(|placed| placed.width + GAP).sum();
+    with_gaps.saturating_sub(GAP)
+}
+
+struct TableLayout<'a> {
+    /// The columns that stand side by side.
+    shown: Vec<PlacedColumn<'a>>,
+    /// The columns whose cells follow each row.
+    below: Vec<PlacedColumn<'a>>,
+}
+
+impl<'a> TableLayout<'a> {
+    fn new(columns: &[Column<'a>], rows: &[Vec<String>], limit: usize) -> Self {
+        let mut shown = Vec::new();
+        for (index, &column) in columns.iter().enumerate() {
+            let mut placed = PlacedColumn { column, index, width: width(column.title) };
+            for row in rows {
+                placed.width = placed.width.max(width(placed.cell(row)));
+            }
+            shown.push(placed);
+        }
+
+        while total_width(&shown) > limit
+            && let Some(optional) = shown.iter().rposition(|placed| placed.column.is_optional)
         {
-            all.remove(optional);
+            shown.remove(optional);
         }
-        let Some((&last, others)) = all.split_last().filter(|_| total(&all) > limit) else {
-            return Self { widths, shown: all, below: Vec::new() };
-        };
-        let room = limit.saturating_sub(total(others) + GAP);
-        let fits = |text| wrap::lines(text, room, room).iter().all(|part| width(part) <= room);
-        if room >= MIN_WRAPPED && !columns[last].is_number && cells(last).all(fits) {
-            widths[last] = room;
-            return Self { widths, shown: all, below: Vec::new() };
-        }
-        all[1..].sort_by_key(|at| !columns[*at].is_number);
-        let (mut shown, mut below) = (Vec::new(), Vec::new());
-        for at in all {
-            let fits = shown.is_empty() || total(&shown) + GAP + widths[at] <= limit;
-            if fits { &mut shown } else { &mut below }.push(at);
-        }
-        shown.sort_unstable();
-        below.sort_unstable();
-        Self { widths, shown, below }
-    }
-}
 
-/// The cells that are not empty, as indented `title: value`, as many in a line as fit.
-fn labelled<'a>(cells: impl Iterator<Item = (Column<'a>, &'a str)>, limit: usize) -> Vec<String> {
-    let mut out: Vec<String> = Vec::new();
-    for (Column { title, is_name, .. }, value) in cells.filter(|(_, value)| width(value) > 0) {
-        let title = if is_name { title.to_owned() } else { title.to_lowercase() };
-        let colon = if title.is_empty() { "" } else { ": " };
-        let item = format!("  {title}{colon}{value}");
-        match out.last_mut() {
-            Some(line) if width(line) + width(&item) <= limit => *line += &item,
-            _ => {
-                let parts = wrap::lines(&item, limit, limit.saturating_sub(4));
-                out.push(parts[0].to_owned());
-                out.extend(parts[1..].iter().map(|part| format!("    {part}")));
+        if total_width(&shown) > limit
+            && let Some((last, others)) = shown.split_last_mut()
+        {
+            let room = limit.saturating_sub(total_width(others) + GAP);
+            if !last.can_wrap(rows, room) {
+                return Self::with_columns_below(shown, limit);
+            }
+            last.width = room;
+        }
+        Self { shown, below: Vec::new() }
+    }
+
+    /// Keeps the first column, and gives the remaining width to numbers before text.
+    fn with_columns_below(mut columns: Vec<PlacedColumn<'a>>, limit: usize) -> Self {
+        columns[1..].sort_by_key(|placed| !placed.column.is_number);
+
+        let mut shown = Vec::new();
+        let mut below = Vec::new();
+        for placed in columns {
+            if shown.is_empty() || total_width(&shown) + GAP + placed.width <= limit {
+                shown.push(placed);
+            } else {
+                below.push(placed);
             }
         }
+
+        shown.sort_by_key(|placed| placed.index);
+        below.sort_by_key(|placed| placed.index);
+        Self { shown, below }
     }
-    out
+
+    /// Pads one cell for each shown column, and joins them.
+    fn aligned_line(&self, cells: &[&str]) -> String {
+        let padded = self.shown.iter().zip(cells).map(|(placed, cell)| {
+            let padding = " ".repeat(placed.width.saturating_sub(width(cell)));
+            if placed.column.is_number { padding + *cell } else { format!("{cell}{padding}") }
+        });
+        let line = padded.collect::<Vec<_>>().join(&" ".repeat(GAP));
+        line.trim_end().to_owned()
+    }
+
+    /// The moved cells of a row that are not empty, as indented `title: value`, as many in a line
+    /// as fit.
+    fn lines_below(&self, row: &[String], limit: usize) -> Vec<String> {
+        const CONTINUATION: &str = "    ";
+
+        let mut lines: Vec<String> = Vec::new();
+        for placed in &self.below {
+            let value = placed.cell(row);
+            if width(value) == 0 {
+                continue;
+            }
+            let Column { title, is_name, .. } = placed.column;
+            let title = if is_name { title.to_owned() } else { title.to_lowercase() };
+            let colon = if title.is_empty() { "" } else { ": " };
+            let item = format!("  {title}{colon}{value}");
+
+            match lines.last_mut() {
+                Some(line) if width(line) + width(&item) <= limit => *line += &item,
+                _ => {
+                    let parts = wrap::lines(&item, limit, limit.saturating_sub(CONTINUATION.len()));
+                    lines.push(parts[0].to_owned());
+                    lines.extend(parts[1..].iter().map(|part| format!("{CONTINUATION}{part}")));
+                }
+            }
+        }
+        lines
+    }
 }
 
 #[cfg(test)]
@@ -130,7 +190,7 @@ mod tests {
     use super::*;
 
     fn table(headers: &[&str], rows: &[&[&str]], limit: usize) -> Vec<String> {
-        let columns: Vec<_> = headers.iter().map(|it| Column::marked(it)).collect();
+        let columns: Vec<_> = headers.iter().map(|header| Column::marked(header)).collect();
         let owned = |row: &&[&str]| row.iter().map(ToString::to_string).collect();
         lines(&columns, &rows.iter().map(owned).collect::<Vec<_>>(), limit)
     }

@@ -1,8 +1,10 @@
-//! Parses durations and times on the command line.
+//! Parses durations and times on the command line. Most functions here are value parsers for clap,
+//! which shows their errors to the user.
 
 use std::path::Path;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tidewire_text::duration::parse_duration;
 
 use super::error::Usage;
@@ -22,7 +24,10 @@ pub struct Range {
 impl Range {
     /// The inclusive start and the exclusive end.
     pub fn times(self) -> Result<(Option<i64>, Option<i64>), Usage> {
-        if self.from.zip(self.to).is_some_and(|(from, to)| from >= to) {
+        if let Some(from) = self.from
+            && let Some(to) = self.to
+            && from >= to
+        {
             return Err(Usage("the time range is empty: --to is not after --from".into()));
         }
         Ok((self.from, self.to))
@@ -30,7 +35,7 @@ impl Range {
 
     /// Refuses a range in a command that reads no recording.
     pub fn needs(self, recording: Option<&Path>) -> Result<(), Usage> {
-        if recording.is_none() && self.from.or(self.to).is_some() {
+        if recording.is_none() && (self.from.is_some() || self.to.is_some()) {
             return Err(Usage("--from and --to select from a recording: name it with -d".into()));
         }
         Ok(())
@@ -41,44 +46,57 @@ impl Range {
 pub fn duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     let is_number = text.chars().all(|c| c.is_ascii_digit() || c == '.');
-    parse_duration(&format!("{text}{}", if is_number { "s" } else { "" })).ok_or_else(|| {
+    let implied_unit = if is_number { "s" } else { "" };
+    parse_duration(&format!("{text}{implied_unit}")).ok_or_else(|| {
         format!(
             "`{text}` is not a duration; write for example 10s, 500ms, 1.5m, 2h, 7d or plain seconds"
         )
     })
 }
 
+/// Parses a [`duration`] into seconds.
 pub fn seconds(text: &str) -> Result<f64, String> {
     duration(text).map(|duration| duration.as_secs_f64())
 }
 
-/// As [`seconds`], for options that also take any floating-point number and check its range later.
+/// Parses like [`seconds`], but also takes any floating-point number. The caller checks its range.
 pub fn float_seconds(text: &str) -> Result<f64, String> {
     text.parse().or_else(|_| seconds(text))
 }
 
-/// Parses an RFC 3339 time into ns since the Unix epoch. A time without a zone, such as `2026-11-22`, is UTC; `30d` is 30 days ago.
+/// Parses an RFC 3339 time into ns since the Unix epoch. A time without a zone, such as
+/// `2026-11-22`, is UTC; `30d` is 30 days ago.
 pub fn instant(text: &str) -> Result<i64, Usage> {
-    let utc = || {
-        let civil: jiff::civil::DateTime = text.parse().ok()?;
-        Some(civil.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp())
-    };
-    let ago = || {
-        let has_unit = text.ends_with(|c: char| c.is_ascii_alphabetic());
-        let ago = duration(text).ok().filter(|_| has_unit)?;
-        jiff::Timestamp::now().checked_sub(ago).ok()
-    };
-    let stamp = text.parse().ok().or_else(utc).or_else(ago);
-    let time = stamp.and_then(|stamp: jiff::Timestamp| i64::try_from(stamp.as_nanosecond()).ok());
+    let timestamp = text.parse::<Timestamp>().ok().or_else(|| as_utc(text)).or_else(|| ago(text));
+    let time = timestamp.and_then(|timestamp| i64::try_from(timestamp.as_nanosecond()).ok());
     time.ok_or_else(|| {
         let what = "is not a time: write RFC 3339, such as 2026-11-22T10:00:00Z, a day, or 30d for 30 days ago";
         Usage(format!("`{text}` {what}"))
     })
 }
 
-/// Parses a duration into milliseconds.
+/// Reads a date, or a date and a time without a zone.
+fn as_utc(text: &str) -> Option<Timestamp> {
+    let civil: jiff::civil::DateTime = text.parse().ok()?;
+    Some(civil.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp())
+}
+
+/// Reads a duration with a unit as that long before now.
+fn ago(text: &str) -> Option<Timestamp> {
+    let has_unit = text.ends_with(|c: char| c.is_ascii_alphabetic());
+    if !has_unit {
+        return None;
+    }
+    let age = duration(text).ok()?;
+    Timestamp::now().checked_sub(age).ok()
+}
+
+/// Parses a [`duration`] into milliseconds.
 pub fn millis(text: &str) -> Result<i64, String> {
-    duration(text).map(|duration| duration.as_millis().try_into().unwrap_or(i64::MAX / 1_000_000))
+    /// Replaces a duration that overflows. It still fits into an `i64` as nanoseconds.
+    const OVERFLOW_MILLIS: i64 = i64::MAX / 1_000_000;
+
+    Ok(duration(text)?.as_millis().try_into().unwrap_or(OVERFLOW_MILLIS))
 }
 
 #[cfg(test)]

@@ -1,90 +1,118 @@
 //! Breaks text into lines of a given width, without splitting what users read or copy as one.
 
+use std::ops::Range;
+
 use unicode_width::UnicodeWidthChar;
 
-/// A label of at most this width, followed by two spaces, stands apart: further lines hang under the text after it.
-const MAX_LABEL: usize = 12;
+/// A label of at most this width, followed by two spaces, stands apart: further lines hang under
+/// the text after it.
+const MAX_LABEL_WIDTH: usize = 12;
 
 /// The columns that `text` takes. ANSI styles take none.
 pub fn width(text: &str) -> usize {
+    let mut columns = 0;
+    // A style runs from the escape character to the next `m`.
     let mut in_style = false;
-    let of = |c: char| {
-        let is_hidden = in_style || c == '\x1b';
-        in_style = is_hidden && c != 'm';
-        if is_hidden { 0 } else { c.width().unwrap_or(1) }
-    };
-    text.chars().map(of).sum()
+    for c in text.chars() {
+        if in_style || c == '\x1b' {
+            in_style = c != 'm';
+        } else {
+            columns += c.width().unwrap_or(1);
+        }
+    }
+    columns
 }
 
-/// Wraps each line of `text`, and indents its continuations. A word, a quantity, a command or a quoted line of source code that is wider
-/// than `columns` stays whole.
+/// Wraps each line of `text`, and indents its continuations. A word, a quantity, a command or a
+/// quoted line of source code that is wider than `columns` stays whole.
 pub fn wrap(text: &str, columns: usize) -> String {
-    let mut all = text.split('\n').peekable();
-    let mut out = Vec::new();
-    while let Some(line) = all.next() {
-        let is_source = is_marker(line) || all.peek().is_some_and(|next| is_marker(next));
+    let mut input = text.split('\n').peekable();
+    let mut wrapped = Vec::new();
+    while let Some(line) = input.next() {
+        // Wrapping would move a marker away from the place that it points at.
+        let is_source = is_marker(line) || input.peek().is_some_and(|next| is_marker(next));
         if is_source || width(line) <= columns {
-            out.push(line.to_owned());
+            wrapped.push(line.to_owned());
             continue;
         }
         let indent = hanging_indent(line);
         let lines = lines(line, columns, columns.saturating_sub(indent));
-        out.push(lines.join(&format!("\n{:indent$}", "")));
+        wrapped.push(lines.join(&format!("\n{:indent$}", "")));
     }
-    out.join("\n")
+    wrapped.join("\n")
 }
 
-/// One line as several: the first has `first` columns, the others `rest`.
-pub fn lines(line: &str, first: usize, rest: usize) -> Vec<&str> {
-    let (mut out, mut start, mut end) = (Vec::new(), 0, 0);
-    for (from, to) in units(line) {
-        let room = if out.is_empty() { first } else { rest };
-        if end > start && width(&line[start..to]) > room {
-            out.push(&line[start..end]);
-            start = from;
+/// Breaks one line into several, and always returns at least one.
+pub fn lines(line: &str, first_columns: usize, later_columns: usize) -> Vec<&str> {
+    let mut lines = Vec::new();
+    // The bytes of the line that is being filled.
+    let mut current = 0..0;
+    for span in unbreakable_spans(line) {
+        let room = if lines.is_empty() { first_columns } else { later_columns };
+        if !current.is_empty() && width(&line[current.start..span.end]) > room {
+            lines.push(&line[current]);
+            current = span;
+        } else {
+            current.end = span.end;
         }
-        end = to;
     }
-    out.push(&line[start..end]);
-    out
+    lines.push(&line[current]);
+    lines
 }
 
-/// Breaks a long command with backslashes: outside quotes, and not between an option and its value.
+/// Breaks a long shell command into lines that end with a backslash.
 pub fn continued(command: &str, columns: usize) -> String {
-    const BREAK: &str = " \\\n    ";
-    const INDENT: usize = 4;
-    let (mut breaks, mut quote, mut word) = (Vec::new(), None, 0);
-    for (at, c) in command.char_indices() {
-        match (quote, c) {
-            (None, '\'' | '"') if !command[..at].ends_with('\\') => quote = Some(c),
-            (Some(open), _) if c == open => quote = None,
-            (None, ' ') => {
-                let is_value = command[word..].starts_with('-') && !command[at..].starts_with(" -");
-                breaks.extend((at > word && !is_value).then_some(at));
-                word = at + 1;
-            }
-            _ => {}
-        }
-    }
-    let (mut text, mut start, mut room) = (String::new(), 0, columns);
+    const BACKSLASH: &str = " \\";
+    const INDENT: &str = "    ";
+
+    let spaces = breakable_spaces(command);
+    let mut text = String::new();
+    let mut start = 0;
+    let mut room = columns;
     while width(command[start..].lines().next().unwrap_or_default()) > room {
-        let fits = |at: &&usize| **at > start && width(&command[start..**at]) + 2 <= room;
-        let Some(&at) = breaks.iter().rfind(fits).or_else(|| breaks.iter().find(|at| **at > start))
-        else {
-            break;
-        };
-        text.extend([&command[start..at], BREAK]);
-        (start, room) = (at + 1, columns.saturating_sub(INDENT));
+        let mut candidates = spaces.iter().copied().filter(|&space| space > start);
+        // If nothing fits, the line overflows as little as it can.
+        let Some(nearest) = candidates.next() else { break };
+        let fits = |&space: &usize| width(&command[start..space]) + BACKSLASH.len() <= room;
+        let end = candidates.rfind(fits).unwrap_or(nearest);
+
+        text.extend([&command[start..end], BACKSLASH, "\n", INDENT]);
+        start = end + 1;
+        room = columns.saturating_sub(INDENT.len());
     }
     text + &command[start..]
 }
 
-/// As much of a line as fits, in whole words.
+/// The offsets of the spaces at which a command may break: outside quotes, and not between an
+/// option and its value.
+fn breakable_spaces(command: &str) -> Vec<usize> {
+    let mut spaces = Vec::new();
+    let mut open_quote = None;
+    let mut word_start = 0;
+    for (offset, c) in command.char_indices() {
+        match (open_quote, c) {
+            (None, '\'' | '"') if !command[..offset].ends_with('\\') => open_quote = Some(c),
+            (Some(quote), _) if c == quote => open_quote = None,
+            (None, ' ') => {
+                let word = &command[word_start..offset];
+                let value_follows = word.starts_with('-') && !command[offset..].starts_with(" -");
+                if !word.is_empty() && !value_follows {
+                    spaces.push(offset);
+                }
+                word_start = offset + 1;
+            }
+            _ => {}
+        }
+    }
+    spaces
+}
+
+/// Cuts a line after the last whole word that fits, and marks the cut with an ellipsis.
 pub fn shorten(line: &str, columns: usize) -> String {
     if width(line) <= columns {
         return line.to_owned();
     }
-    let room = columns.saturating_sub(2);
+    let room = columns.saturating_sub(width(" …"));
     match lines(line, room, room)[0] {
         start if width(start) <= room => format!("{start} …"),
         _ => "…".to_owned(),
@@ -96,38 +124,56 @@ fn is_marker(line: &str) -> bool {
     line.trim_start_matches([' ', '|']).starts_with('^')
 }
 
+/// How far the continuations of a line are indented: to the end of its label, or else two columns
+/// beyond the line itself.
 fn hanging_indent(line: &str) -> usize {
     let text = line.trim_start_matches(' ');
-    let indent = line.len() - text.len();
-    let label = text.find("  ").map(|at| line.len() - text[at..].trim_start().len());
-    label.map(|end| width(&line[..end])).filter(|it| *it <= MAX_LABEL).unwrap_or(indent + 2)
+    if let Some(gap) = text.find("  ") {
+        let after_label = text[gap..].trim_start();
+        let label_width = width(&line[..line.len() - after_label.len()]);
+        if label_width <= MAX_LABEL_WIDTH {
+            return label_width;
+        }
+    }
+    let own_indent = line.len() - text.len();
+    own_indent + 2
 }
 
-/// The byte ranges between which a line may break.
-fn units(line: &str) -> Vec<(usize, usize)> {
-    let mut units: Vec<(usize, usize)> = Vec::new();
-    let (mut at, mut before) = (0, "");
-    let (mut in_code, mut in_command) = (false, false);
+/// The byte ranges of what must stay on one line: a word, a quantity, a command, or code in
+/// backticks.
+fn unbreakable_spans(line: &str) -> Vec<Range<usize>> {
+    let mut spans: Vec<Range<usize>> = Vec::new();
+    let mut next_start = 0;
+    let mut previous = "";
+    let mut in_code = false;
+    let mut in_command = false;
     for word in line.split(' ') {
-        let (from, to) = (at, at + word.len());
-        at = to + 1;
+        let start = next_start;
+        let end = start + word.len();
+        next_start = end + 1;
         if word.is_empty() {
             continue;
         }
-        match units.last_mut() {
-            Some(last) if in_code || in_command || is_quantity(before, word) => last.1 = to,
-            _ => units.push((from, to)),
+
+        match spans.last_mut() {
+            Some(span) if in_code || in_command || is_quantity(previous, word) => span.end = end,
+            _ => spans.push(start..end),
         }
+
         // A command without backticks follows a colon, or fills its line, and ends at a semicolon.
-        let may_begin = !in_code && (before.is_empty() || before.ends_with(':'));
-        in_command |= may_begin && ["tidewire", "curl"].contains(&word);
-        in_command &= !word.ends_with(';');
-        if word.matches('`').count() % 2 == 1 {
-            in_code = !in_code && line[to..].contains('`');
+        let command_may_begin = !in_code && (previous.is_empty() || previous.ends_with(':'));
+        if command_may_begin && ["tidewire", "curl"].contains(&word) {
+            in_command = true;
+        } else if word.ends_with(';') {
+            in_command = false;
         }
-        before = word;
+        // A backtick opens code only if a later one closes it.
+        if word.matches('`').count() % 2 == 1 {
+            in_code = !in_code && line[end..].contains('`');
+        }
+        previous = word;
     }
-    units
+    spans
 }
 
 /// Whether two words are a number and its unit.
