@@ -1,4 +1,5 @@
-//! The interface for programs that embed the command line: the binary and the Python package. It serves only these two, and may change.
+//! The interface for programs that embed the command line: the binary and the Python package. It
+//! serves only these two, and may change.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -20,35 +21,43 @@ pub use crate::kinds::run as run_node;
 
 /// What differs between the embedding programs.
 pub struct Host {
-    /// Program and arguments that run a command line in a new process; none if this executable does.
+    /// The program and arguments that run a command line in a new process. The list is empty if
+    /// this executable does that.
     pub again: Vec<OsString>,
-    /// Runs a node of the kind `python`. Without it, such a node executes an interpreter that has the package.
+    /// Runs a node of the kind `python`. Without it, such a node executes an interpreter that has
+    /// the package.
     pub python: Option<Interpreter>,
-    /// From [`benches`]. The linker leaves them out of a program that does not ask for them.
+    /// The result of [`benches`]. The linker leaves the benchmarks out of a program that does not
+    /// ask for them.
     pub benches: Option<Benches>,
 }
 
+/// The benchmarks behind `tidewire bench`, for [`Host::benches`].
 pub fn benches() -> Benches {
     Benches(cli::tools::bench::measure)
 }
 
-/// Runs a command line, which begins with the program's name, and returns its exit code. It takes over the signals of the process,
-/// and may end it.
+/// Runs a command line, which begins with the program's name, and returns its exit code. It takes
+/// over the signals of the process, and may end it.
 pub fn run(host: Host, args: Vec<OsString>) -> u8 {
-    crate::base::memory::share();
+    // This comes first, because no other thread may exist yet.
+    crate::base::memory::configure_allocator();
     process::set_self_command(host.again);
     crate::kinds::python::set_interpreter(host.python);
+
     let args = match cli::bus::ros::with_environment(args) {
         Ok(args) => args,
-        Err(wrong) => return error::report(&wrong.into()),
+        Err(usage) => return error::report(&usage.into()),
     };
     let cli = match cli::grammar::parse(&args) {
         Ok(cli) => cli,
-        Err(wrong) => return error::report(&wrong.into()),
+        Err(usage) => return error::report(&usage.into()),
     };
+
     process::prepare(cli.verbose, cli.dds);
     let code = match run_with_streams(cli, &args, host.benches) {
-        Ok(()) => crate::base::output::is_incomplete().into(),
+        Ok(()) if crate::base::output::is_incomplete() => 1,
+        Ok(()) => 0,
         Err(error) => error::report(&error),
     };
     // A closed standard output is not an error.
@@ -71,8 +80,9 @@ fn run_with_streams(
     outcome
 }
 
-/// Sets up a process that runs no command line: warnings go to standard error, the limit of open files is raised, participants use the
-/// command's DDS backend, and recordings can read their tiers.
+/// Sets up a process that runs no command line: warnings go to standard error, the limit of open
+/// files is raised, participants use the command's DDS backend, and recordings can read their
+/// tiers.
 pub fn prepare() {
     process::prepare(0, None);
 }
@@ -83,8 +93,8 @@ pub fn explain(error: &anyhow::Error) -> String {
     text.trim_start_matches("error: ").trim_end().to_owned()
 }
 
-/// The folder of the recording at `path`. A file is first imported into a cache: `progress` receives its progress, and the notes of the
-/// import are returned.
+/// The folder of the recording at `path`. A file is first imported into a cache: `progress`
+/// receives its progress, and the notes of the import are returned.
 ///
 /// # Errors
 /// The file cannot be read, or the cache not written.

@@ -1,8 +1,10 @@
-//! The `tidewire` command: the command line, the built-in node kinds, and the launcher behind `tidewire up`.
+//! The `tidewire` command: the command line, the built-in node kinds, and the launcher behind
+//! `tidewire up`.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! The binary and the Python package run it through [`embed`]. Imports run only downwards in this table.
+//! The binary and the Python package run it through [`embed`]. Imports run only downwards in this
+//! table.
 //!
 //! | module | contents | start at |
 //! |---|---|---|

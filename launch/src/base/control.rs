@@ -1,13 +1,15 @@
-//! The control protocol between the launcher and its nodes: one JSON object per line over a Unix socket.
+//! The control protocol between the launcher and its nodes: one JSON object per line over a Unix
+//! socket.
 //!
-//! A node finds the socket's path in the environment variable `TIDEWIRE_CONTROL` and its name in `TIDEWIRE_NODE`. Any program may use the
-//! protocol: it sends `hello`, then `ready`, then its counts periodically, and receives `stop`. A program that does not use it counts as
-//! ready once it runs, and is stopped with SIGTERM.
+//! A node finds the socket's path in the environment variable `TIDEWIRE_CONTROL` and its name in
+//! `TIDEWIRE_NODE`. Any program may use the protocol: it sends `hello`, then `ready`, then its
+//! counts periodically, and receives `stop`. A program that does not use it counts as ready once it
+//! runs, and is stopped with SIGTERM.
 //!
 //! ```text
 //! node → launcher   {"hello":{"node":"plant/pump1","pid":4711}}
 //! node → launcher   {"ready":true}
-//! node → launcher   {"stats":{"topics":{"vibration":{"written":1000}}}}      twice a second
+//! node → launcher   {"stats":{"topics":{"vibration":{"written":1000}}}}      periodically
 //! node → launcher   {"latency":[{"stage":"bus","topic":"vibration","times":{"counts":[[40000,990],[90000,10]],"max_ns":91000}}]}
 //! launcher → node   {"stop":"drain"}
 //! node → launcher   {"final":{"topics":{"vibration":{"written":60000}}}}
@@ -26,14 +28,16 @@ use super::neighbour::Neighbourhood;
 /// Environment variable with the path of the launcher's socket.
 pub const SOCKET_ENV: &str = "TIDEWIRE_CONTROL";
 
+/// Environment variable with the node's full name, which the node repeats in its `hello`.
 pub const NODE_ENV: &str = "TIDEWIRE_NODE";
 
-/// It is set for a built-in node that must obey the settings of ROS 2.
+/// Environment variable that is set for a built-in node that must obey the settings of ROS 2.
 pub const OBEY_ROS_ENV: &str = "TIDEWIRE_OBEY_ROS";
 
 /// Key in the details of a [`Report`]: the node has received a termination signal.
 pub const SIGNALLED: &str = "signalled";
 
+/// A message from a node to the launcher.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FromNode {
@@ -43,20 +47,21 @@ pub enum FromNode {
         node: String,
         pid: u32,
     },
-    /// Its readers and writers exist: nodes that need it may start.
+    /// The node's readers and writers exist, so the nodes that need it may start.
     Ready(bool),
-    /// Its counts so far.
+    /// The node's counts since its process started.
     Stats(Report),
     /// Latencies measured since the last such message.
     Latency(Vec<Measured>),
-    /// Its final counts; no message follows.
+    /// The node's final counts. No message follows.
     Final(Report),
 }
 
+/// A message from the launcher to a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ToNode {
-    Stop(How),
+    Stop(StopMode),
     /// An overview of all nodes, once a second. Sent only to recorders with a dashboard.
     Nodes(Neighbourhood),
     /// New settings from the resource manager. Sent only to built-in nodes.
@@ -69,7 +74,7 @@ pub enum ToNode {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum How {
+pub enum StopMode {
     /// Finish what has arrived, report, exit.
     Drain,
 }
@@ -78,19 +83,21 @@ pub enum How {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
+    /// Whether the nodes that need this one may start.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ready: bool,
+    /// The counts, by the topic's name on the bus.
     pub topics: BTreeMap<String, TopicReport>,
-    /// How far behind it is, ms.
+    /// How far the node is behind its input.
     #[serde(skip_serializing_if = "is_zero")]
     pub lag_ms: f64,
-    /// Bytes of its recording, if it keeps one.
-    #[serde(skip_serializing_if = "is_none")]
+    /// The size of the node's recording, if it keeps one.
+    #[serde(skip_serializing_if = "is_zero")]
     pub bytes_on_disk: u64,
     /// A status line for the user.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub note: String,
-    /// Further metrics, specific to its kind.
+    /// Further metrics, which depend on the node's kind.
     #[serde(skip_serializing_if = "serde_json::Value::is_null")]
     pub details: serde_json::Value,
 }
@@ -100,41 +107,36 @@ pub struct Report {
 #[serde(default)]
 pub struct TopicReport {
     /// Samples handed to the bus.
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub written: u64,
     /// Samples that the bus or the recording refused.
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub refused: u64,
     /// Samples written while no reader matched.
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub unread: u64,
     /// Samples taken from the bus.
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub received: u64,
     /// Samples that the bus reports as lost.
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub lost: u64,
     /// Samples that a filter rejected.
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub filtered: u64,
     /// Samples on disk, acknowledged.
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub recorded: u64,
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub bytes: u64,
     /// Time from writing to reception: median and 99th percentile, µs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_us: Option<[f64; 2]>,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn is_none(count: &u64) -> bool {
-    *count == 0
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn is_zero(value: &f64) -> bool {
-    *value == 0.0
+/// Zeros are left out of the messages.
+fn is_zero<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl TopicReport {
@@ -187,7 +189,7 @@ mod tests {
             r#"{"stats":{"topics":{"vibration":{"written":1000}}}}"#
         );
         assert_eq!(
-            serde_json::to_string(&ToNode::Stop(How::Drain)).unwrap(),
+            serde_json::to_string(&ToNode::Stop(StopMode::Drain)).unwrap(),
             r#"{"stop":"drain"}"#
         );
     }

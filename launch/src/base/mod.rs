@@ -1,9 +1,12 @@
-//! What all other layers use: output, errors, bus options, and the types that connect a node with its launcher.
+//! What all other layers use: output, errors, bus options, and the types that connect a node with
+//! its launcher.
 
 pub mod bus;
 pub mod control;
 pub mod counts;
 pub mod error;
+mod format;
+mod logging;
 pub mod memory;
 pub mod neighbour;
 pub mod output;

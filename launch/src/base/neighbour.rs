@@ -1,4 +1,7 @@
 //! The overview of all nodes that the launcher sends to a recorder for its dashboard and metrics.
+//!
+//! A "neighbour" is any node of the launch file, the recorder included. A "step" is a change that
+//! the resource manager has made to one setting of a node.
 
 use std::collections::BTreeMap;
 
@@ -11,28 +14,32 @@ use tidewire_server::Metric;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Neighbourhood {
     pub nodes: Vec<Neighbour>,
-    /// The newest first.
+    /// The newest step comes first.
     pub steps: Vec<Step>,
 }
 
+/// The state of one node, as the launcher sees it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Neighbour {
-    /// Empty without sites.
+    /// The node's site, or nothing if the launch file has no sites.
     pub site: String,
-    /// Without its site.
+    /// The node's name without its site.
     pub name: String,
     /// Built-in kind; empty for other programs.
     pub kind: String,
+    /// Whether the node is ready.
     pub up: bool,
+    /// Whether the node has finished and will not restart.
     pub ended: bool,
     pub restarts: u32,
+    /// The samples that its current process has written and received.
     pub samples: u64,
     /// The URL of its dashboard, if it has one.
     pub page: String,
     pub host: String,
     pub class: Option<Class>,
-    /// Its scheduling priority, as text.
+    /// The scheduling priority, as text for the user.
     pub priority: String,
     /// CPU usage, in cores.
     pub cpu: f64,
@@ -42,7 +49,7 @@ pub struct Neighbour {
     pub writes: BTreeMap<String, u64>,
     /// Samples received, by topic, where it counts them.
     pub reads: BTreeMap<String, Option<u64>>,
-    /// Set if it is a detector.
+    /// Only anomaly detectors have this.
     pub detector: Option<Detector>,
 }
 
@@ -55,79 +62,97 @@ pub struct Detector {
 }
 
 impl Neighbour {
-    /// The name of its participant.
+    /// `site/name`, which is also the name of the node's participant.
     pub fn full_name(&self) -> String {
-        match self.site.is_empty() {
-            true => self.name.clone(),
-            false => format!("{}/{}", self.site, self.name),
+        if self.site.is_empty() {
+            self.name.clone()
+        } else {
+            format!("{}/{}", self.site, self.name)
         }
     }
 }
 
 /// The overview as metrics for `/metrics`.
-pub fn figures(all: &Neighbourhood) -> Vec<Metric> {
-    let is_same = |one: &Step, other: &Step| *one == Step { time_ns: one.time_ns, ..other.clone() };
-    // No two series of a metric may have the same labels.
-    let steps = all
-        .steps
-        .iter()
-        .enumerate()
-        .filter(|(at, it)| !all.steps[..*at].iter().any(|newer| is_same(it, newer)));
-    all.nodes.iter().flat_map(of).chain(steps.map(|(_, it)| step(it))).collect()
+pub fn metrics(overview: &Neighbourhood) -> Vec<Metric> {
+    let mut metrics: Vec<Metric> = overview.nodes.iter().flat_map(node_metrics).collect();
+    for (index, step) in overview.steps.iter().enumerate() {
+        // No two series of a metric may have the same labels, so only the newest of equal steps is
+        // shown.
+        let newer_steps = &overview.steps[..index];
+        if !newer_steps.iter().any(|newer| is_same_but_for_time(step, newer)) {
+            metrics.push(step_metric(step));
+        }
+    }
+    metrics
 }
 
-fn step(Step { time_ns, node, setting, before, after, reason }: &Step) -> Metric {
-    let labels = [
-        ("node", node),
-        ("setting", setting),
-        ("before", before),
-        ("after", after),
-        ("reason", reason),
-    ];
+fn is_same_but_for_time(step: &Step, other: &Step) -> bool {
+    *step == Step { time_ns: step.time_ns, ..other.clone() }
+}
+
+fn step_metric(step: &Step) -> Metric {
     Metric {
         name: "node_step_seconds",
         help: "Unix time of a recent step of the resource manager",
-        labels: labels.map(|(name, value)| (name.to_owned(), value.clone())).into(),
-        value: *time_ns as f64 / 1e9,
+        labels: vec![
+            label("node", &step.node),
+            label("setting", &step.setting),
+            label("before", &step.before),
+            label("after", &step.after),
+            label("reason", &step.reason),
+        ],
+        value: step.time_ns as f64 / 1e9,
     }
 }
 
-fn of(node: &Neighbour) -> Vec<Metric> {
-    let labels = [("site", &node.site), ("node", &node.name), ("kind", &node.kind)];
-    let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
-    let labels: Vec<_> = labels.map(|(name, value)| (name.to_owned(), value.clone())).collect();
-    let one = |name, help, value| Metric { name, help, labels: labels.clone(), value };
-    let flag = |is: bool| f64::from(u8::from(is));
-    let mut figures = vec![
-        one("node_up", "Whether a node of the launch file is ready", flag(node.up)),
-        one("node_ended", "Whether the node has finished", flag(node.ended)),
-        one("node_samples_total", "Samples that the node wrote and received", node.samples as f64),
-        one("node_restarts_total", "Restarts of the node", f64::from(node.restarts)),
-        one("node_processors", "CPU usage of the node, in cores", node.cpu),
-        one("node_memory_held_bytes", "Memory usage of the node", node.memory as f64),
+fn node_metrics(node: &Neighbour) -> Vec<Metric> {
+    let mut labels =
+        vec![label("site", &node.site), label("node", &node.name), label("kind", &node.kind)];
+    labels.retain(|(_, value)| !value.is_empty());
+    let metric = |name, help, value| Metric { name, help, labels: labels.clone(), value };
+
+    let mut metrics = vec![
+        metric("node_up", "Whether a node of the launch file is ready", f64::from(node.up)),
+        metric("node_ended", "Whether the node has finished", f64::from(node.ended)),
+        metric(
+            "node_samples_total",
+            "Samples that the node wrote and received",
+            node.samples as f64,
+        ),
+        metric("node_restarts_total", "Restarts of the node", f64::from(node.restarts)),
+        metric("node_processors", "CPU usage of the node, in cores", node.cpu),
+        metric("node_memory_held_bytes", "Memory usage of the node", node.memory as f64),
     ];
-    let mut share = one("node_share", "1, with the node's host, class and priority as labels", 1.0);
-    let labels_of_share = [
-        ("host", &*node.host),
-        ("class", node.class.map_or("", Class::name)),
-        ("priority", &node.priority),
-    ];
-    share.labels.extend(labels_of_share.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    figures.push(share);
+
+    // A metric's value is a number, so text travels in the labels of a constant.
+    let mut share =
+        metric("node_share", "1, with the node's host, class and priority as labels", 1.0);
+    share.labels.extend([
+        label("host", &node.host),
+        label("class", node.class.map_or("", Class::name)),
+        label("priority", &node.priority),
+    ]);
+    metrics.push(share);
     if !node.page.is_empty() {
-        let mut page = one("node_page", "1, with the URL of the node's dashboard as a label", 1.0);
-        page.labels.push(("page".to_owned(), node.page.clone()));
-        figures.push(page);
+        let mut page =
+            metric("node_page", "1, with the URL of the node's dashboard as a label", 1.0);
+        page.labels.push(label("page", &node.page));
+        metrics.push(page);
     }
+
     if let Some(Detector { lag_s, lost }) = node.detector {
-        let detector = [
-            one("detector_lag_seconds", "How far a detector is behind its topics", lag_s),
-            one("detector_lost_total", "Samples that a detector has missed", lost as f64),
-        ];
-        figures.extend(detector.map(|mut metric| {
-            metric.labels.retain(|(name, _)| name != "kind");
-            metric
-        }));
+        for mut detector_metric in [
+            metric("detector_lag_seconds", "How far a detector is behind its topics", lag_s),
+            metric("detector_lost_total", "Samples that a detector has missed", lost as f64),
+        ] {
+            detector_metric.labels.retain(|(name, _)| name != "kind");
+            metrics.push(detector_metric);
+        }
     }
-    figures
+    metrics
+}
+
+/// An entry of [`Metric::labels`].
+pub fn label(name: &str, value: &str) -> (String, String) {
+    (name.to_owned(), value.to_owned())
 }

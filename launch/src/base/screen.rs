@@ -1,4 +1,8 @@
 //! Text that is redrawn in place on a terminal, and simply printed elsewhere.
+//!
+//! A redraw moves the cursor up and erases from there. That would also erase a log line that was
+//! printed in between, so the logger writes through [`log_writer`], which tells the screen about
+//! it.
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,23 +12,27 @@ use crossterm::{cursor, queue, terminal};
 use super::output;
 use super::wrap::{width, wrap};
 
-/// Whether something was logged below what is drawn.
-static IS_DISTURBED: AtomicBool = AtomicBool::new(false);
+/// The height of a terminal that does not report one.
+const DEFAULT_ROWS: u16 = 40;
 
-/// Standard error for a log line. On a terminal that line is wrapped and stays, and the next text is drawn below it.
-pub fn log() -> impl Write {
-    IS_DISTURBED.store(io::stderr().is_terminal(), Ordering::Relaxed);
-    Log
+/// Whether something was logged below what is drawn.
+static HAS_LOGGED_BELOW: AtomicBool = AtomicBool::new(false);
+
+/// Standard error for a log line. On a terminal that line is wrapped and stays, and the next text
+/// is drawn below it.
+pub fn log_writer() -> impl Write {
+    HAS_LOGGED_BELOW.store(io::stderr().is_terminal(), Ordering::Relaxed);
+    LogWriter
 }
 
-struct Log;
+struct LogWriter;
 
-impl Write for Log {
+impl Write for LogWriter {
     /// The logger writes each event in one call.
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
-        let mut err = io::stderr().lock();
-        let columns = if err.is_terminal() { output::columns_of(&err) } else { usize::MAX };
-        err.write_all(wrap(&String::from_utf8_lossy(event), columns).as_bytes())?;
+        let mut stderr = io::stderr().lock();
+        let columns = if stderr.is_terminal() { output::columns_of(&stderr) } else { usize::MAX };
+        stderr.write_all(wrap(&String::from_utf8_lossy(event), columns).as_bytes())?;
         Ok(event.len())
     }
 
@@ -36,12 +44,13 @@ impl Write for Log {
 /// The lower part of standard output.
 pub struct Screen {
     live: bool,
-    lines: u16,
+    /// How many rows of the terminal the previous text takes.
+    drawn_rows: u16,
 }
 
 impl Screen {
     pub fn new() -> Self {
-        Self { live: io::stdout().is_terminal(), lines: 0 }
+        Self { live: io::stdout().is_terminal(), drawn_rows: 0 }
     }
 
     /// Whether it redraws in place.
@@ -49,7 +58,8 @@ impl Screen {
         self.live
     }
 
-    /// Replaces the previous text. A closed terminal is ignored; for a closed pipe see [`output::print`].
+    /// Replaces the previous text. A closed terminal is ignored; for a closed pipe see
+    /// [`output::print`].
     pub fn put(&mut self, text: &str) {
         if self.live {
             let _ = self.draw(text);
@@ -66,22 +76,29 @@ impl Screen {
 
     fn draw(&mut self, text: &str) -> io::Result<()> {
         let mut out = io::stdout().lock();
-        let height = terminal::size().ok().map(|(_, rows)| rows).filter(|it| *it > 0).unwrap_or(40);
-        if !IS_DISTURBED.swap(false, Ordering::Relaxed) && self.lines > 0 {
-            queue!(out, cursor::MoveToPreviousLine(self.lines))?;
+        let height = match terminal::size() {
+            Ok((_, rows)) if rows > 0 => rows,
+            _ => DEFAULT_ROWS,
+        };
+
+        let has_logged_below = HAS_LOGGED_BELOW.swap(false, Ordering::Relaxed);
+        if !has_logged_below && self.drawn_rows > 0 {
+            queue!(out, cursor::MoveToPreviousLine(self.drawn_rows))?;
         }
         queue!(out, terminal::Clear(terminal::ClearType::FromCursorDown))?;
+
         // Lines that scroll out of the window could not be erased.
         let (shown, rows) = visible(text, output::columns(), usize::from(height - 1));
         out.write_all(shown.as_bytes())?;
-        self.lines = rows as u16;
+        self.drawn_rows = rows as u16;
         out.flush()
     }
 }
 
 /// The wrapped lines of `text` that fit into a window, and the rows that they take.
 fn visible(text: &str, columns: usize, height: usize) -> (String, usize) {
-    let (mut shown, mut rows) = (String::new(), 0);
+    let mut shown = String::new();
+    let mut rows = 0;
     for line in wrap(text, columns).lines() {
         // The terminal itself breaks a word that is wider than the window.
         let needed = width(line).div_ceil(columns).max(1);

@@ -1,4 +1,7 @@
-//! The `alert` kind: evaluates alert rules.
+//! The `alert` kind: evaluates a file of alert rules with `tidewire_alert`.
+//!
+//! A rule queries a recording or reads anomalies from the bus. Each change of an alert is printed,
+//! sent to the receivers that the file names, and published if there is an `output` topic.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,7 +11,9 @@ use serde_json::{Value, json};
 use tidewire_alert::{Alert, AlertStats, Options, Rules, RulesError, Status};
 use tidewire_graph::{Problem, TopicHint};
 
-use super::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile};
+use super::kind::{
+    Kind, KindHooks, LaunchContext, ParamMap, Placement, ResourceProfile, StopPhase,
+};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output};
 
@@ -18,14 +23,14 @@ pub static KIND: Kind = Kind {
     command: Some("alert"),
     params: Params::keys,
     takes_types: false,
-    check: |params| params::check::<Params>(params).map(drop),
+    check: params::check_as::<Params>,
     run: |spec, stop, counts| run(spec, stop, counts, |alert| output::say(&line(alert))),
-    stop_phase: Phase::Detector,
-    resources: Profile::ANALYSIS,
+    stop_phase: StopPhase::Detector,
+    resources: ResourceProfile::ANALYSIS,
     placement: Placement::WithRecorder,
     reads: &[],
     writes: &[TopicHint::ParamOr("output", DEFAULT_OUTPUT)],
-    hooks: Hooks { defaults, check_files, ..Hooks::NONE },
+    hooks: KindHooks { defaults, check_files, ..KindHooks::NONE },
 };
 
 params::declare! {
@@ -52,7 +57,7 @@ params::declare! {
 
 const DEFAULT_OUTPUT: &str = "alert";
 
-const ADD_RULES: &str =
+const NO_RULES_REMEDY: &str =
     "add `alerts:` with a rule; a file with only `send:` is for a server's --alerts";
 
 /// Unlike a server, this node cannot get rules later, so its file must have some.
@@ -60,21 +65,21 @@ pub fn load_rules(file: &Path) -> anyhow::Result<Rules> {
     let rules = Rules::load(file)?;
     anyhow::ensure!(
         rules.names().next().is_some(),
-        "{} has no alerts: {ADD_RULES}",
+        "{} has no alerts: {NO_RULES_REMEDY}",
         file.display()
     );
     Ok(rules)
 }
 
-fn defaults(launch: &Launch, params: &mut ParamMap) {
-    let state = format!("{}.alerts.json", launch.node.participant_name().replace('/', "-"));
+fn defaults(launch: &LaunchContext, params: &mut ParamMap) {
     params.entry("output").or_insert(DEFAULT_OUTPUT.into());
-    params.entry("state").or_insert(launch.output.join(state).display().to_string().into());
+    launch.default_state(params, "alerts.json");
     launch.default_dir(params);
 }
 
-/// Errors in the rules have their place in the rules' own file.
-fn check_files(launch: &Launch, params: &ParamMap) -> Vec<Problem> {
+/// Checks the file of rules for `tidewire check`. An error in a rule points into that file; other
+/// problems point at the node.
+fn check_files(launch: &LaunchContext, params: &ParamMap) -> Vec<Problem> {
     let Some(file) = params.get("rules").and_then(Value::as_str) else { return Vec::new() };
     let has_recording = params.contains_key("dir") || launch.recording.is_some();
     match Rules::load(file) {
@@ -87,7 +92,7 @@ fn check_files(launch: &Launch, params: &ParamMap) -> Vec<Problem> {
             vec![launch.problem(what, remedy)]
         }
         Ok(rules) if rules.names().next().is_none() => {
-            vec![launch.problem(format!("{file} has no alerts"), ADD_RULES)]
+            vec![launch.problem(format!("{file} has no alerts"), NO_RULES_REMEDY)]
         }
         Ok(_) => Vec::new(),
         Err(RulesError::Invalid { problems }) => problems,
@@ -108,12 +113,15 @@ pub fn run(
     let rules = load_rules(&params.rules)?;
     let output = params.output.map(|topic| spec.topic(&topic));
     let on_bus = output.is_some() || rules.needs_bus();
-    let participant = on_bus.then(|| spec.join()).transpose()?;
+    let participant = if on_bus { Some(spec.join()?) } else { None };
+
     let stats = Arc::new(AlertStats::default());
     counts.provide({
-        let (stats, output) = (stats.clone(), output.clone());
+        let stats = stats.clone();
+        let output = output.clone();
         move || report(&stats.snapshot(), output.as_deref())
     });
+
     let options = Options {
         dir: params.dir,
         output,
@@ -128,7 +136,7 @@ pub fn run(
 /// A change of an alert as one line of text.
 pub fn line(alert: &Alert) -> String {
     let time = output::time(alert.ends.unwrap_or(alert.starts));
-    let colour = if alert.fires() { "31" } else { "32" };
+    let colour = if alert.fires() { output::RED } else { output::GREEN };
     let state = output::paint(colour, &format!("{:<8}", alert.state()));
     format!("{time}  {state}  {}  {}", output::plain(alert.rule()), output::plain(alert.text()))
 }
@@ -151,6 +159,8 @@ fn report(status: &Status, output: Option<&str>) -> Report {
     }
 }
 
+/// The status line: the alerts, the rules that cannot be evaluated, and the receivers that have
+/// trouble.
 fn note(status: &Status) -> String {
     let mut notes = vec![format!("{} firing, {} pending", status.firing, status.pending)];
     notes.extend(status.failing.iter().map(|(rule, why)| format!("{rule}: {why}")));

@@ -1,4 +1,7 @@
-//! The `csv` kind: publishes the rows of a CSV file.
+//! The `csv` kind: publishes the rows of a CSV file with the player of `tidewire_sim`.
+//!
+//! [`Params`] only declares the options and keys; [`options`] reads their values. Other commands
+//! that read CSV share [`CsvFormat`].
 
 use std::path::PathBuf;
 
@@ -7,7 +10,7 @@ use serde_json::Value;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::csv;
 
-use super::kind::{Hooks, Kind, ParamMap, Phase, Placement, Profile, UrgentThread};
+use super::kind::{Kind, KindHooks, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
 use super::shared::simulator;
 use crate::base::{Counts, NodeSpec, Stop, bus};
@@ -18,14 +21,14 @@ pub static KIND: Kind = Kind {
     command: Some("sim csv"),
     params: Params::keys,
     takes_types: true,
-    check: |params| options(params).map(drop),
+    check: |params| options(params).map(drop).map_err(anyhow::Error::msg),
     run,
-    stop_phase: Phase::Source,
-    resources: Profile::new(Class::Record, UrgentThread::Unknown),
+    stop_phase: StopPhase::Source,
+    resources: ResourceProfile::new(Class::Record, UrgentThread::Unknown),
     placement: Placement::AnyHost,
     reads: &[],
     writes: &[TopicHint::ParamOr("topic", "rows")],
-    hooks: Hooks { remapped_topics, ..simulator::HOOKS },
+    hooks: KindHooks { remapped_topics, ..simulator::HOOKS },
 };
 
 params::declare! {
@@ -45,7 +48,7 @@ params::declare! {
         pub point: String => optional(Text)
             .help("Collection point [default: the node's full name]"),
         /// Playback speed factor; `inf`: as fast as possible
-        #[arg(short = 'r', long = "rate", alias = "speed", value_name = "FACTOR", default_value = "1", value_parser = rate)]
+        #[arg(short = 'r', long = "rate", alias = "speed", value_name = "FACTOR", default_value = "1", value_parser = parse_rate)]
         pub rate: String => optional(Text),
         /// Older spelling of `rate`, with 0 for `inf`
         #[arg(skip)]
@@ -59,7 +62,7 @@ params::declare! {
             .help("Columns that go to `TOPIC_label` instead"),
         /// Stamp samples with the time of writing, not the file's
         #[arg(long = "stamp-now")]
-        #[serde(serialize_with = "stamp")]
+        #[serde(serialize_with = "serialize_stamp")]
         pub stamp: bool => optional(Choice(&["file", "now"]))
             .help("Source of timestamps [default: file]"),
         /// Write the derived row type to this IDL file
@@ -118,38 +121,49 @@ impl CsvFormat {
     }
 }
 
-/// Text, since JSON has no infinity. The older `--speed` spells that as 0.
-fn rate(text: &str) -> Result<String, &'static str> {
-    let factor = text.parse::<f64>().ok().filter(|factor| *factor >= 0.0);
-    let factor = factor.ok_or(RATE_REMEDY)?;
-    Ok(if factor == 0.0 { f64::INFINITY } else { factor }.to_string())
+/// Parses `--rate`. The result is text, since JSON has no infinity.
+fn parse_rate(text: &str) -> Result<String, &'static str> {
+    match text.parse::<f64>() {
+        // The older `--speed` spells infinity as 0.
+        Ok(0.0) => Ok(f64::INFINITY.to_string()),
+        Ok(factor) if factor > 0.0 => Ok(factor.to_string()),
+        _ => Err(RATE_REMEDY),
+    }
 }
 
 const RATE_REMEDY: &str = "write a playback speed factor above 0, such as 10, or `inf`";
 
-/// The player's options, whose `speed` is 0 for no pauses.
+/// Reads a node's parameters as the player's options. The player knows only `speed`, where 0 means
+/// no pauses, so `rate` is translated.
 pub fn options(params: &Value) -> Result<csv::Options, String> {
     let mut params = params.as_object().cloned().unwrap_or_default();
     if let Some(rate) = params.remove("rate") {
-        let text = rate.as_str().map_or_else(|| rate.to_string(), str::to_owned);
-        let factor = text.parse::<f64>().ok().filter(|factor| *factor > 0.0);
-        let factor = factor.ok_or_else(|| format!("`rate` cannot be `{text}`: {RATE_REMEDY}"))?;
-        let speed = if factor.is_finite() { factor } else { 0.0 };
-        if params.insert("speed".into(), speed.into()).is_some() {
+        let text = params::text_of(&rate);
+        let speed = match text.parse::<f64>() {
+            Ok(f64::INFINITY) => 0.0,
+            Ok(factor) if factor > 0.0 => factor,
+            _ => return Err(format!("`rate` cannot be `{text}`: {RATE_REMEDY}")),
+        };
+        let given_speed = params.insert("speed".into(), speed.into());
+        if given_speed.is_some() {
             return Err("`speed` is the older spelling of `rate`: leave it out".into());
         }
     }
-    let options: csv::Options = params::check(&params.into())?;
+
+    let options: csv::Options =
+        params::from_json(&params.into()).map_err(|error| error.to_string())?;
     if options.speed < 0.0 {
         return Err(format!("`speed` cannot be `{}`: write 0 or more", options.speed));
     }
     Ok(options)
 }
 
-fn stamp<S: Serializer>(now: &bool, to: S) -> Result<S::Ok, S::Error> {
+/// Turns the flag `--stamp-now` into the value of the key `stamp`.
+fn serialize_stamp<S: Serializer>(now: &bool, to: S) -> Result<S::Ok, S::Error> {
     to.serialize_str(if *now { "now" } else { "file" })
 }
 
+/// The topics of the rows and of their labels, which a launch file may rename.
 fn remapped_topics(params: &ParamMap) -> Vec<String> {
     let topic = params.get("topic").and_then(Value::as_str).unwrap_or("rows");
     vec![topic.to_owned(), format!("{topic}_label")]
@@ -157,14 +171,9 @@ fn remapped_topics(params: &ParamMap) -> Vec<String> {
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let (participant, wiring, stats) = simulator::connect(spec, counts)?;
-    Ok(csv::run(
-        &participant,
-        &params::validated(spec, options(&spec.params))?,
-        &bus::registry(&spec.types)?,
-        &wiring,
-        stop.flag(),
-        &stats,
-    )?)
+    let options = params::validated(spec, options(&spec.params))?;
+    let types = bus::registry(&spec.types)?;
+    Ok(csv::run(&participant, &options, &types, &wiring, stop.flag(), &stats)?)
 }
 
 #[cfg(test)]
@@ -175,7 +184,7 @@ mod tests {
 
     #[test]
     fn the_pace_is_a_rate_or_the_older_speed() {
-        let speed = |params: Value| options(&params).map(|it| it.speed);
+        let speed = |params: Value| options(&params).map(|options| options.speed);
         assert_eq!(speed(json!({})), Ok(1.0));
         assert_eq!(
             [speed(json!({"rate": "2.5"})), speed(json!({"speed": 2.5}))],

@@ -1,19 +1,28 @@
-//! The `detect` kind: anomaly detection on live topics.
+//! The `detect` kind: detects anomalies on live topics with `tidewire_detect`.
+//!
+//! A detector runs trained `models`, each of which names its topic, and watches `topics` without a
+//! model. It publishes anomalies, and the incidents that group them. [`Params`] only declares the
+//! options and keys; [`parse`] reads their values.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
-use tidewire_bus::{Participant, now_ns};
+use tidewire_bus::{Participant, TopicInfo, now_ns};
 use tidewire_detect::incident::{self, Notice};
 use tidewire_detect::options::FALSE_ALARMS;
-use tidewire_detect::{DetectOptions, DetectStats, LiveOptions, StateDir};
+use tidewire_detect::{
+    DetectOptions, DetectStats, LiveOptions, LiveSnapshot, StateDir, StatsSnapshot,
+};
 use tidewire_graph::TopicHint;
 use tidewire_idl::nearest;
 use tidewire_qos::names::ros_topic;
 
-use super::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, Role};
+use super::kind::{
+    Kind, KindHooks, LaunchContext, NodeRole, ParamMap, Placement, ResourceProfile, StopPhase,
+};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Remedy, Report, Stop, TopicReport, bus, output};
 
@@ -25,12 +34,12 @@ pub static KIND: Kind = Kind {
     takes_types: true,
     check,
     run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
-    stop_phase: Phase::Detector,
-    resources: Profile::ANALYSIS,
+    stop_phase: StopPhase::Detector,
+    resources: ResourceProfile::ANALYSIS,
     placement: Placement::AnyHost,
     reads: &[],
     writes: &[TopicHint::ParamOr("output", "anomaly"), TopicHint::Named(incident::TOPIC)],
-    hooks: Hooks { defaults, role: Role::WritesAnomalies, ..Hooks::NONE },
+    hooks: KindHooks { defaults, role: NodeRole::WritesAnomalies, ..KindHooks::NONE },
 };
 
 params::declare! {
@@ -47,7 +56,7 @@ params::declare! {
         #[arg(long = "field", value_name = "FIELD")]
         pub fields: Vec<String> => optional(List(&Text)),
         /// Target false alarms per day and collection point
-        #[arg(long = "sensitivity", value_name = "N", value_parser = alarms, default_value_t = FALSE_ALARMS)]
+        #[arg(long = "sensitivity", value_name = "N", value_parser = parse_false_alarms, default_value_t = FALSE_ALARMS)]
         pub false_alarms: f64 => optional(Float),
         /// Only this collection point (repeatable)
         #[arg(long = "point", value_name = "POINT")]
@@ -76,30 +85,31 @@ params::declare! {
     }
 }
 
-/// From this lag on the node's note says that it is behind, ns.
+/// From this lag on, the status line says that the detector is behind.
 const NOTED_LAG_NS: u64 = 1_000_000_000;
 
-fn defaults(launch: &Launch, params: &mut ParamMap) {
-    let state = format!("{}.state", launch.node.participant_name().replace('/', "-"));
-    params.entry("state").or_insert(launch.output.join(state).display().to_string().into());
+fn defaults(launch: &LaunchContext, params: &mut ParamMap) {
+    launch.default_state(params, "state");
     launch.default_dir(params);
 }
 
 /// The detector's options, and the parameters that only the node has.
-struct Settings {
+struct DetectorSettings {
     options: DetectOptions,
     dir: Option<PathBuf>,
     state: Option<PathBuf>,
     is_ros: bool,
 }
 
-fn parse(params: &Value) -> Result<Settings, String> {
-    let mut params = if params.is_null() { ParamMap::new() } else { params::check(params)? };
-    let mut folder = |key| params::check(&params.remove(key).unwrap_or_default());
-    let (dir, state) = (folder("dir")?, folder("state")?);
-    let ros: Option<bool> = params::check(&params.remove("ros").unwrap_or_default())?;
-    let is_ros = ros.unwrap_or(false);
-    Ok(Settings { options: params::check(&params.into())?, dir, state, is_ros })
+/// Takes out the node's own keys, and reads the rest as the detector's options.
+fn parse(params: &Value) -> serde_json::Result<DetectorSettings> {
+    let mut params = if params.is_null() { ParamMap::new() } else { params::from_json(params)? };
+    let mut take = |key| params.remove(key).unwrap_or_default();
+    let dir = params::from_json(&take("dir"))?;
+    let state = params::from_json(&take("state"))?;
+    let ros: Option<bool> = params::from_json(&take("ros"))?;
+    let options = params::from_json(&params.into())?;
+    Ok(DetectorSettings { options, dir, state, is_ros: ros.unwrap_or(false) })
 }
 
 /// Lets `battery` mean `/battery` too, as in ROS 2. It still means a topic that is no ROS 2 topic.
@@ -111,20 +121,19 @@ fn add_ros_names(topics: &mut Vec<String>) {
     topics.extend(absolute);
 }
 
-fn check(params: &Value) -> Result<(), String> {
-    let DetectOptions { models, topics, .. } = parse(params)?.options;
-    match models.is_empty() && topics.is_empty() {
-        true => Err("it needs `models`, or `topics` to watch without any".into()),
-        false => Ok(()),
+fn check(params: &Value) -> anyhow::Result<()> {
+    let options = parse(params)?.options;
+    if options.models.is_empty() && options.topics.is_empty() {
+        bail!("it needs `models`, or `topics` to watch without any");
     }
+    Ok(())
 }
 
-/// Parses a number of false alarms per day.
-fn alarms(text: &str) -> Result<f64, String> {
-    let number = text.parse().ok().filter(|alarms| (0.001..=10_000.0).contains(alarms));
-    number.ok_or_else(|| {
-        "write a number of false alarms a day, such as 1 or 0.1, from 0.001 to 10000".to_owned()
-    })
+fn parse_false_alarms(text: &str) -> Result<f64, &'static str> {
+    match text.parse() {
+        Ok(per_day) if (0.001..=10_000.0).contains(&per_day) => Ok(per_day),
+        _ => Err("write a number of false alarms a day, such as 1 or 0.1, from 0.001 to 10000"),
+    }
 }
 
 /// Detects until stopped, and passes each anomaly and incident to `emit`.
@@ -134,7 +143,7 @@ pub fn run(
     counts: &Counts,
     emit: impl FnMut(&Notice),
 ) -> anyhow::Result<()> {
-    let Settings { mut options, dir, state, is_ros } =
+    let DetectorSettings { mut options, dir, state, is_ros } =
         params::validated(spec, parse(&spec.params))?;
     options.qos = spec.qos.clone().or(options.qos);
     for topic in options.topics.iter_mut().chain([&mut options.output]) {
@@ -147,6 +156,7 @@ pub fn run(
         check_model(&model.file)
             .remedy("train one with `tidewire train -d RECORDING --topic TOPIC -o FILE`")?;
     }
+
     let incidents = spec.topic(incident::TOPIC);
     let mut live = LiveOptions::default()
         .with_recording(dir)
@@ -155,14 +165,17 @@ pub fn run(
     if let Some(state) = state {
         live = live.with_state(StateDir::lock(&state)?)?;
     }
+
     let types = bus::registry(&spec.types)?;
     let participant = bus::join(spec.domain, &spec.name, &spec.network, options.qos.as_deref())?;
     let stats = Arc::new(DetectStats::default());
     counts.provide({
-        let (participant, stats) = (participant.clone(), stats.clone());
+        let participant = participant.clone();
+        let stats = stats.clone();
         let options = options.clone();
         move || report(&participant, &stats, &options, &incidents)
     });
+
     tidewire_detect::run_with(&participant, &types, &options, live, stop.flag(), &stats, emit)?;
     Ok(())
 }
@@ -181,17 +194,50 @@ fn report(
     options: &DetectOptions,
     incidents: &str,
 ) -> Report {
-    let (s, live) = (stats.snapshot(), stats.live(now_ns()));
-    let (models, topics) = (options.models.len() as u64, &options.topics);
-    let (own, mut notes) = (participant.topics(), Vec::new());
-    let reads = own.iter().filter(|topic| topic.readers.iter().any(|reader| reader.own));
-    if live.inputs <= models && !topics.is_empty() {
-        let written = own.iter().filter(|topic| !topic.writers.is_empty()).map(|it| &*it.name);
-        let near = topics.iter().find_map(|topic| nearest(topic, written.clone()));
-        let near = near.filter(|near| topics.iter().all(|topic| topic != near));
-        let near = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-        notes.push(format!("waiting for a writer of {}{near}", topics.join(", ")));
+    let totals = stats.snapshot();
+    let live = stats.live(now_ns());
+    let discovered = participant.topics();
+
+    // Each model has one input. Any further input is a topic that is watched without a model.
+    let models = options.models.len() as u64;
+    let mut notes = Vec::new();
+    if live.inputs <= models && !options.topics.is_empty() {
+        notes.push(waiting_note(&options.topics, &discovered));
     }
+    notes.extend(counter_notes(&totals, &live));
+
+    let reads = discovered.iter().filter(|topic| topic.readers.iter().any(|reader| reader.own));
+    Report {
+        ready: live.inputs >= models,
+        topics: written_topics(&options.output, incidents, &totals, &live),
+        lag_ms: live.lag_ns as f64 / 1e6,
+        note: notes.join(", "),
+        details: json!({
+            "reads": reads.map(|topic| &topic.name).collect::<Vec<_>>(),
+            "anomalies": totals.opened.saturating_sub(live.withheld),
+            "lost": totals.lost,
+            "recovered": live.recovered,
+            "withheld": live.withheld,
+            "max_lag_ms": live.max_lag_ns as f64 / 1e6,
+        }),
+        ..Report::default()
+    }
+}
+
+/// Says that no wanted topic has a writer, and suggests a similar name that has one.
+fn waiting_note(wanted: &[String], discovered: &[TopicInfo]) -> String {
+    let written =
+        discovered.iter().filter(|topic| !topic.writers.is_empty()).map(|topic| &*topic.name);
+    let suggestion = match wanted.iter().find_map(|topic| nearest(topic, written.clone())) {
+        Some(near) if wanted.iter().all(|topic| topic != near) => format!("; did you mean {near}?"),
+        _ => String::new(),
+    };
+    format!("waiting for a writer of {}{suggestion}", wanted.join(", "))
+}
+
+/// One part of the status line for each counter that needs attention.
+fn counter_notes(totals: &StatsSnapshot, live: &LiveSnapshot) -> Vec<String> {
+    let mut notes = Vec::new();
     if live.lag_ns >= NOTED_LAG_NS {
         notes.push(format!("{:.1} s behind", live.lag_ns as f64 / 1e9));
     } else if live.max_lag_ns >= NOTED_LAG_NS {
@@ -200,20 +246,20 @@ fn report(
     if live.recovered > 0 {
         notes.push(format!("{} read from the recording", output::number(live.recovered, "sample")));
     }
-    if s.lost > 0 {
-        notes.push(format!("{} samples lost on the way", s.lost));
+    if totals.lost > 0 {
+        notes.push(format!("{} samples lost on the way", totals.lost));
     }
-    if s.late > 0 {
-        notes.push(format!("{} late", s.late));
+    if totals.late > 0 {
+        notes.push(format!("{} late", totals.late));
     }
-    if s.swapped > 0 {
-        notes.push(format!("{} swapped", output::number(s.swapped, "model")));
+    if totals.swapped > 0 {
+        notes.push(format!("{} swapped", output::number(totals.swapped, "model")));
     }
-    if s.unfit > 0 {
-        notes.push(format!("{} series drifted from the training data: retrain", s.unfit));
+    if totals.unfit > 0 {
+        notes.push(format!("{} series drifted from the training data: retrain", totals.unfit));
     }
-    if s.undecodable > 0 {
-        notes.push(format!("{} not of the model's type", s.undecodable));
+    if totals.undecodable > 0 {
+        notes.push(format!("{} not of the model's type", totals.undecodable));
     }
     if live.unwatched > 0 {
         notes.push(format!("{} of series beyond the limit of fields", live.unwatched));
@@ -224,29 +270,23 @@ fn report(
     if live.unsaved > 0 {
         notes.push(format!("{} of the state failed", output::number(live.unsaved, "write")));
     }
+    notes
+}
+
+fn written_topics(
+    anomalies: &str,
+    incidents: &str,
+    totals: &StatsSnapshot,
+    live: &LiveSnapshot,
+) -> BTreeMap<String, TopicReport> {
     let count = |written, refused| TopicReport { written, refused, ..TopicReport::default() };
-    let mut outputs = vec![
-        (options.output.clone(), count(live.published, s.unpublished)),
-        (incidents.to_owned(), count(live.incidents, live.unpublished_incidents)),
-    ];
+    let mut topics = BTreeMap::new();
+    topics.insert(anomalies.to_owned(), count(live.published, totals.unpublished));
+    topics.insert(incidents.to_owned(), count(live.incidents, live.unpublished_incidents));
     // The topic of explanations exists only once there is one.
     if live.explanations + live.unpublished_explanations > 0 {
         let explanations = count(live.explanations, live.unpublished_explanations);
-        outputs.push((incident::explanation_topic(incidents), explanations));
+        topics.insert(incident::explanation_topic(incidents), explanations);
     }
-    Report {
-        ready: live.inputs >= models,
-        topics: outputs.into_iter().collect(),
-        lag_ms: live.lag_ns as f64 / 1e6,
-        note: notes.join(", "),
-        details: json!({
-            "reads": reads.map(|topic| &topic.name).collect::<Vec<_>>(),
-            "anomalies": s.opened.saturating_sub(live.withheld),
-            "lost": s.lost,
-            "recovered": live.recovered,
-            "withheld": live.withheld,
-            "max_lag_ms": live.max_lag_ns as f64 / 1e6,
-        }),
-        ..Report::default()
-    }
+    topics
 }

@@ -1,10 +1,13 @@
-//! The `forecast` kind: forecasts of live topics.
+//! The `forecast` kind: forecasts the fields of live topics, and publishes the forecasts.
+//!
+//! [`Params`] only declares the options and keys; [`parse`] reads their values.
 
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::Value;
+use tidewire_bus::Participant;
 use tidewire_csv::CsvError;
 use tidewire_detect::{DetectStats, ForecastNodeOptions, ForecastSetup};
 use tidewire_forecast::{Pretrained, Zone};
@@ -12,7 +15,7 @@ use tidewire_graph::TopicHint;
 use tidewire_models::bolt::Bolt;
 use tidewire_types::event::Forecast;
 
-use super::kind::{Hooks, Kind, Phase, Placement, Profile};
+use super::kind::{Kind, KindHooks, Placement, ResourceProfile, StopPhase};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
 
@@ -24,12 +27,12 @@ pub static KIND: Kind = Kind {
     takes_types: false,
     check: |params| parse(params).map(drop),
     run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
-    stop_phase: Phase::Detector,
-    resources: Profile::ANALYSIS,
+    stop_phase: StopPhase::Detector,
+    resources: ResourceProfile::ANALYSIS,
     placement: Placement::AnyHost,
     reads: &[],
     writes: &[TopicHint::ParamOr("output", "forecast")],
-    hooks: Hooks::NONE,
+    hooks: KindHooks::NONE,
 };
 
 params::declare! {
@@ -62,7 +65,7 @@ params::declare! {
     }
 }
 
-/// The parameters beside [`ForecastNodeOptions`].
+/// The parameters that name something to look up or load. [`ForecastNodeOptions`] has all others.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct Setup {
@@ -84,12 +87,13 @@ pub fn time_zone(name: &str) -> Result<Option<TimeZone>, CsvError> {
     tidewire_csv::Options { zone: name.into(), ..Default::default() }.time_zone()
 }
 
-fn parse(params: &Value) -> Result<(ForecastNodeOptions, Setup), String> {
+/// Splits the parameters and checks the zone. The model is loaded only when the node runs.
+fn parse(params: &Value) -> anyhow::Result<(ForecastNodeOptions, Setup)> {
     let mut rest = params.as_object().cloned().unwrap_or_default();
-    let setup: Setup = params::check(&rest.clone().into())?;
+    let setup: Setup = params::from_json(&rest.clone().into())?;
     rest.retain(|key, _| key != "zone" && key != "model");
-    time_zone(&setup.zone).map_err(|error| error.to_string())?;
-    Ok((params::check(&rest.into())?, setup))
+    time_zone(&setup.zone)?;
+    Ok((params::from_json(&rest.into())?, setup))
 }
 
 /// Forecasts until stopped, and passes each forecast to `emit`.
@@ -104,37 +108,18 @@ pub fn run(
     for topic in options.topics.iter_mut().chain([&mut options.output]) {
         *topic = spec.topic(topic);
     }
+
     let types = bus::registry(&spec.types)?;
     let participant = spec.join()?;
     let stats = Arc::new(DetectStats::default());
     counts.provide({
-        let (stats, output) = (stats.clone(), options.output.clone());
-        let (participant, topics) = (participant.clone(), options.topics.join(", "));
-        move || {
-            let s = stats.snapshot();
-            let written = s.opened.saturating_sub(s.unpublished);
-            let count = TopicReport { written, refused: s.unpublished, ..TopicReport::default() };
-            let own = participant.topics();
-            let ready = own.iter().flat_map(|topic| &topic.readers).any(|reader| reader.own);
-            let mut notes = Vec::new();
-            if !ready {
-                notes.push(format!("waiting for a writer of {topics}"));
-            }
-            if s.lost > 0 {
-                notes.push(format!("{} samples lost on the way", s.lost));
-            }
-            if s.late > 0 {
-                notes.push(format!("{} samples out of time order skipped", s.late));
-            }
-            // Always ready, since its sources may wait for it before they write.
-            Report {
-                ready: true,
-                topics: [(output.clone(), count)].into(),
-                note: notes.join(", "),
-                ..Report::default()
-            }
-        }
+        let participant = participant.clone();
+        let stats = stats.clone();
+        let inputs = options.topics.clone();
+        let output = options.output.clone();
+        move || report(&participant, &stats, &inputs, &output)
     });
+
     tidewire_detect::forecast_with(
         &participant,
         &types,
@@ -145,4 +130,40 @@ pub fn run(
         emit,
     )?;
     Ok(())
+}
+
+fn report(
+    participant: &Participant,
+    stats: &DetectStats,
+    inputs: &[String],
+    output: &str,
+) -> Report {
+    // The counters are those of a detector. Here `opened` counts forecasts.
+    let totals = stats.snapshot();
+    let forecasts = TopicReport {
+        written: totals.opened.saturating_sub(totals.unpublished),
+        refused: totals.unpublished,
+        ..TopicReport::default()
+    };
+
+    let discovered = participant.topics();
+    let has_reader = discovered.iter().flat_map(|topic| &topic.readers).any(|reader| reader.own);
+    let mut notes = Vec::new();
+    if !has_reader {
+        notes.push(format!("waiting for a writer of {}", inputs.join(", ")));
+    }
+    if totals.lost > 0 {
+        notes.push(format!("{} samples lost on the way", totals.lost));
+    }
+    if totals.late > 0 {
+        notes.push(format!("{} samples out of time order skipped", totals.late));
+    }
+
+    Report {
+        // The node is always ready, since its sources may wait for it before they write.
+        ready: true,
+        topics: [(output.to_owned(), forecasts)].into(),
+        note: notes.join(", "),
+        ..Report::default()
+    }
 }

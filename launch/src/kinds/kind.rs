@@ -1,11 +1,14 @@
 //! [`Kind`]: everything that the launcher and the command line know about a built-in kind of node.
+//!
+//! Each kind's module has one static value of it. A "key" is a parameter as a launch file writes
+//! it, under a node's `params`.
 
 use std::path::Path;
 
 use serde_json::{Map, Value};
 use tidewire_graph::{Class, Graph, KindSchema, Node, ParamSpec, ParamType, Problem, TopicHint};
 
-use super::params::Key;
+use super::params::ParamKey;
 use crate::base::{Counts, NodeSpec, Stop};
 
 /// The `params` of a node in a launch file.
@@ -14,38 +17,43 @@ pub type ParamMap = Map<String, Value>;
 /// A built-in kind of node.
 #[derive(Debug)]
 pub struct Kind {
-    /// Its name in launch files.
+    /// The value of `kind:` in a launch file.
     pub name: &'static str,
     pub summary: &'static str,
     /// The subcommand that runs it, such as `sim pump`.
     pub command: Option<&'static str>,
-    /// `Params::keys`, of a struct that [`params::declare!`](super::params) declares.
-    pub params: fn() -> Vec<Key>,
+    /// Lists the kind's own keys. This is `Params::keys` of a struct that
+    /// [`params::declare!`](super::params) declares.
+    pub params: fn() -> Vec<ParamKey>,
     /// Whether it takes the key `types`, which the launcher moves to [`NodeSpec::types`].
     pub takes_types: bool,
-    /// Validates what the types of the keys cannot express, without starting anything.
-    pub check: fn(&Value) -> Result<(), String>,
+    /// Validates what the types of the keys cannot express, without starting anything. The user
+    /// sees the error's message without its causes.
+    pub check: fn(&Value) -> anyhow::Result<()>,
     /// Runs until the work is done or the flag is set.
     pub run: fn(&NodeSpec, &Stop, &Counts) -> anyhow::Result<()>,
-    pub stop_phase: Phase,
-    pub resources: Profile,
+    pub stop_phase: StopPhase,
+    pub resources: ResourceProfile,
     pub placement: Placement,
+    /// The topics that a node reads, as far as a launch file tells them without running.
     pub reads: &'static [TopicHint],
+    /// The topics that a node writes, likewise.
     pub writes: &'static [TopicHint],
-    pub hooks: Hooks,
+    pub hooks: KindHooks,
 }
 
 impl Kind {
-    /// Its launch-file keys.
-    pub fn keys(&self) -> Vec<Key> {
-        let help = "Folders with IDL or ROS 2 types";
-        let spec = ParamSpec::optional(TYPES, ParamType::List(&ParamType::InputFile), help);
+    /// All keys that a launch file may give such a node.
+    pub fn keys(&self) -> Vec<ParamKey> {
         let mut keys = (self.params)();
-        keys.extend(self.takes_types.then_some(Key {
-            spec,
-            group: None,
-            option: self.command.map(|_| clap::Arg::new(TYPES).long(TYPES)),
-        }));
+        if self.takes_types {
+            let help = "Folders with IDL or ROS 2 types";
+            keys.push(ParamKey {
+                spec: ParamSpec::optional(TYPES, ParamType::List(&ParamType::InputFile), help),
+                group: None,
+                option: self.command.is_some().then(|| clap::Arg::new(TYPES).long(TYPES)),
+            });
+        }
         keys
     }
 
@@ -86,9 +94,10 @@ impl Kind {
 /// The key with a node's IDL search paths.
 pub const TYPES: &str = "types";
 
-/// When a node stops in a shutdown. Each phase waits for the one before, so the last samples still reach the recorders.
+/// When a node stops in a shutdown. Each phase waits for the one before, so the last samples still
+/// reach the recorders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Phase {
+pub enum StopPhase {
     /// Writes samples of its own. External programs stop in this phase.
     Source,
     /// Writes samples in response to those it reads.
@@ -101,14 +110,14 @@ pub enum Phase {
     Viewer,
 }
 
-impl Phase {
+impl StopPhase {
     /// The phases that stop one after the other.
-    pub const STEPS: [Self; 4] = [Self::Source, Self::Detector, Self::Bridge, Self::Recorder];
+    pub const SEQUENCE: [Self; 4] = [Self::Source, Self::Detector, Self::Bridge, Self::Recorder];
 }
 
 /// What the resource manager assumes about a kind.
 #[derive(Debug)]
-pub struct Profile {
+pub struct ResourceProfile {
     /// The resource class, unless the launch file names one.
     pub class: Class,
     pub urgent_thread: UrgentThread,
@@ -120,7 +129,7 @@ pub struct Profile {
     pub tunes_thinning: bool,
 }
 
-impl Profile {
+impl ResourceProfile {
     pub const fn new(class: Class, urgent_thread: UrgentThread) -> Self {
         Self {
             class,
@@ -131,7 +140,7 @@ impl Profile {
         }
     }
 
-    /// Of a node that computes on the samples it reads.
+    /// The profile of a node that computes on the samples it reads.
     pub const ANALYSIS: Self =
         Self { tunes_waiting: true, ..Self::new(Class::Compute, UrgentThread::Main) };
 }
@@ -155,34 +164,35 @@ pub enum Placement {
     WithRecorder,
 }
 
-/// What only a few kinds need. Write `Hooks::NONE`, or `Hooks { …, ..Hooks::NONE }`.
+/// What only a few kinds need. Write `KindHooks::NONE`, or `KindHooks { …, ..KindHooks::NONE }`.
 #[derive(Debug)]
-pub struct Hooks {
+pub struct KindHooks {
     /// Adds the parameters whose defaults depend on the launch file.
-    pub defaults: fn(&Launch, &mut ParamMap),
+    pub defaults: fn(&LaunchContext, &mut ParamMap),
     /// Validates the files that the parameters name.
-    pub check_files: fn(&Launch, &ParamMap) -> Vec<Problem>,
-    /// More of [`Kind::remapped_topics`].
+    pub check_files: fn(&LaunchContext, &ParamMap) -> Vec<Problem>,
+    /// Names the topics that [`Kind::remapped_topics`] cannot derive from [`Kind::writes`].
     pub remapped_topics: fn(&ParamMap) -> Vec<String>,
     /// Replaces the node's process with the interpreter that runs it.
     pub exec: Option<fn(&NodeSpec) -> anyhow::Result<()>>,
-    pub role: Role,
+    pub role: NodeRole,
 }
 
-impl Hooks {
+impl KindHooks {
     pub const NONE: Self = Self {
         defaults: |_, _| {},
         check_files: |_, _| Vec::new(),
         remapped_topics: |_| Vec::new(),
         exec: None,
-        role: Role::Other,
+        role: NodeRole::Other,
     };
 }
 
 /// How `tidewire up` treats the reports of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    /// Records the topics of its site: sources wait for it, and its recording is counted at the end.
+pub enum NodeRole {
+    /// Records the topics of its site: sources wait for it, and its recording is counted at the
+    /// end.
     RecordsTopics,
     /// Stores rows: the summary prints its last note.
     StoresRows,
@@ -196,7 +206,7 @@ pub enum Role {
 }
 
 /// A node's surroundings in its launch file.
-pub struct Launch<'a> {
+pub struct LaunchContext<'a> {
     pub graph: &'a Graph,
     pub node: &'a Node,
     /// The folder of the run's recordings and logs.
@@ -205,17 +215,24 @@ pub struct Launch<'a> {
     pub recording: Option<&'a Path>,
 }
 
-impl Launch<'_> {
+impl LaunchContext<'_> {
     /// Defaults `point` to the node's full name.
     pub fn default_point(&self, params: &mut ParamMap) {
         params.entry("point").or_insert_with(|| self.node.participant_name().into());
     }
 
-    /// Defaults `dir` to [`Launch::recording`].
+    /// Defaults `dir` to [`LaunchContext::recording`].
     pub fn default_dir(&self, params: &mut ParamMap) {
         if let Some(dir) = self.recording {
             params.entry("dir").or_insert_with(|| dir.display().to_string().into());
         }
+    }
+
+    /// Defaults `state` to a path in the run's folder that is named after the node.
+    pub fn default_state(&self, params: &mut ParamMap, extension: &str) {
+        let name = self.node.participant_name().replace('/', "-");
+        let path = self.output.join(format!("{name}.{extension}"));
+        params.entry("state").or_insert(path.display().to_string().into());
     }
 
     /// A problem at the node's place in the file.

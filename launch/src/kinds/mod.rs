@@ -1,7 +1,8 @@
 //! The built-in kinds of nodes. The same code runs under `tidewire up` and as a subcommand.
 //!
-//! To add a kind, write a file with a [`params::declare!`](params) struct and a [`Kind`] value called `KIND`, and list it below. Then run the
-//! crate's tests with `TIDEWIRE_BLESS=1` to regenerate the reference page and the JSON Schema.
+//! To add a kind, write a file with a [`params::declare!`](params) struct and a [`Kind`] value
+//! called `KIND`, and list it below. Then run the crate's tests with `TIDEWIRE_BLESS=1` to
+//! regenerate the reference page and the JSON Schema.
 
 pub mod kind;
 pub mod params;
@@ -74,18 +75,22 @@ pub fn only_listens(kind: &str) -> bool {
 /// Runs a node until it ends or `stop` is set.
 pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     crate::base::memory::manage_queues(spec.resources.memory);
-    // Bridges and viewers build their participants themselves.
+    // Joining the bus imposes these settings too, but bridges and viewers build their participants
+    // themselves.
     if joins_bus(&spec.kind) {
         crate::base::ros::impose(&spec.network, spec.qos.as_deref())?;
     }
-    match find(&spec.kind) {
-        Some(kind) => match (kind.run)(spec, stop, counts) {
-            Err(error) if error.is::<InvalidParams>() => Err(error).remedy(kind.help_hint()),
-            result => result,
-        },
-        None => Err(Usage(format!("`{}` is not a built-in kind of node", spec.kind)).into()),
+    dispatch(spec, stop, counts).with_context(|| format!("node `{}` ({})", spec.name, spec.kind))
+}
+
+fn dispatch(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+    let Some(kind) = find(&spec.kind) else {
+        return Err(Usage(format!("`{}` is not a built-in kind of node", spec.kind)).into());
+    };
+    match (kind.run)(spec, stop, counts) {
+        Err(error) if error.is::<InvalidParams>() => Err(error).remedy(kind.help_hint()),
+        result => result,
     }
-    .with_context(|| format!("node `{}` ({})", spec.name, spec.kind))
 }
 
 /// The kind and parameters of a node in a launch file; `None` for an external program.

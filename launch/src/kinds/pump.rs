@@ -1,9 +1,12 @@
-//! The `pump` simulator.
+//! The `pump` kind: runs the pump simulator of `tidewire_sim`.
+//!
+//! [`Params`] only declares the options and keys; the node reads their values as [`pump::Options`].
+//! The topic `truth` announces the faults that it injects.
 
 use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::pump;
 
-use super::kind::{Kind, Phase, Placement, Profile, UrgentThread};
+use super::kind::{Kind, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
 use super::shared::simulator::{self, Simulator};
 use crate::base::{Counts, NodeSpec, Stop};
@@ -14,10 +17,10 @@ pub static KIND: Kind = Kind {
     command: Some("sim pump"),
     params: Params::keys,
     takes_types: false,
-    check: |params| params::check::<pump::Options>(params).map(drop),
+    check: params::check_as::<pump::Options>,
     run,
-    stop_phase: Phase::Source,
-    resources: Profile::new(Class::Control, UrgentThread::Main),
+    stop_phase: StopPhase::Source,
+    resources: ResourceProfile::new(Class::Control, UrgentThread::Main),
     placement: Placement::AnyHost,
     reads: &[],
     writes: &[

@@ -1,4 +1,9 @@
-//! The `python` kind: calls a Python function for each sample. The package's `_node.py` does the work; this file starts it.
+//! The `python` kind: calls a Python function for each sample. The package's `_node.py` does the
+//! work; this file starts it.
+//!
+//! The node's process begins as `tidewire node run`. [`exec`] replaces it with an interpreter that
+//! runs the same command through the Python package. The package has registered an [`Interpreter`]
+//! by then, which [`run`] calls.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -6,12 +11,12 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::OnceLock;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use serde::Deserialize;
 use serde_json::Value;
 use tidewire_graph::TopicHint;
 
-use super::kind::{Hooks, Kind, ParamMap, Phase, Placement, Profile, Role};
+use super::kind::{Kind, KindHooks, NodeRole, ParamMap, Placement, ResourceProfile, StopPhase};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Remedy, Stop};
 
@@ -23,12 +28,12 @@ pub static KIND: Kind = Kind {
     takes_types: true,
     check,
     run,
-    stop_phase: Phase::Detector,
-    resources: Profile::ANALYSIS,
+    stop_phase: StopPhase::Detector,
+    resources: ResourceProfile::ANALYSIS,
     placement: Placement::Local,
     reads: &[TopicHint::Param("topics")],
     writes: &[TopicHint::ParamOr("output", "anomaly")],
-    hooks: Hooks { exec: Some(exec), role: Role::RunsUserCode, ..Hooks::NONE },
+    hooks: KindHooks { exec: Some(exec), role: NodeRole::RunsUserCode, ..KindHooks::NONE },
 };
 
 params::declare! {
@@ -78,18 +83,19 @@ except ImportError as error:
     sys.exit(f'error: {sys.executable} has no package tidewire ({error})\\n  try: pip install tidewire, or name another interpreter in the parameter `python`')
 sys.exit(main())";
 
-fn check(params: &Value) -> Result<(), String> {
-    let params: Params = params::check(params)?;
+fn check(params: &Value) -> anyhow::Result<()> {
+    let params: Params = params::from_json(params)?;
     // A file with an absolute path may exist only on the node's host.
     if params.file.is_relative() && !params.file.is_file() {
-        return Err(format!("there is no file {} beside the launch file", params.file.display()));
+        bail!("there is no file {} beside the launch file", params.file.display());
     }
-    let wrong = match params {
-        _ if params.topics.is_empty() => "`topics` must name at least one topic",
-        Params { calm_s: Some(..0.0), .. } => "`calm_s` must be 0 or more seconds",
-        _ => return Ok(()),
-    };
-    Err(wrong.to_owned())
+    if params.topics.is_empty() {
+        bail!("`topics` must name at least one topic");
+    }
+    if params.calm_s.is_some_and(|seconds| seconds < 0.0) {
+        bail!("`calm_s` must be 0 or more seconds");
+    }
+    Ok(())
 }
 
 /// Sets the embedding interpreter, if there is one.
@@ -105,19 +111,29 @@ pub fn interpreter() -> OsString {
 /// Replaces this process with the node's interpreter, unless it already is that interpreter.
 fn exec(spec: &NodeSpec) -> anyhow::Result<()> {
     let named = Params::deserialize(&spec.params)?.python;
-    if named.is_none() && matches!(INTERPRETER.get(), Some(Some(_))) {
+    let is_embedded = matches!(INTERPRETER.get(), Some(Some(_)));
+    if named.is_none() && is_embedded {
         return Ok(());
     }
     let python = named.map_or_else(interpreter, Into::into);
+
+    // The new process comes here too, and would replace itself again if `python` were still set.
     let mut spec = spec.clone();
-    spec.params.as_object_mut().and_then(|params| params.remove("python"));
-    let words = ["-c", BOOTSTRAP, "node", "run", &serde_json::to_string(&spec)?];
-    Err(Command::new(&python).args(words).exec())
+    if let Some(params) = spec.params.as_object_mut() {
+        params.remove("python");
+    }
+
+    let args = ["-c", BOOTSTRAP, "node", "run", &serde_json::to_string(&spec)?];
+    // `exec` returns only if it fails.
+    let error = Command::new(&python).args(args).exec();
+    Err(error)
         .with_context(|| format!("cannot run {}", python.display()))
         .remedy("name an interpreter that has the package tidewire in the parameter `python`")
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let interpreter = INTERPRETER.get().copied().flatten();
-    interpreter.context("this process is not a Python interpreter")?(spec, stop, counts)
+    let Some(Some(run_in_python)) = INTERPRETER.get() else {
+        bail!("this process is not a Python interpreter");
+    };
+    run_in_python(spec, stop, counts)
 }

@@ -1,9 +1,13 @@
-//! The `replay` kind: publishes a recording. Options are named as in `ros2 bag play`.
+//! The `replay` kind: publishes a recording with `tidewire_replay`. Options are named as in
+//! `ros2 bag play`.
+//!
+//! [`Params`] only declares the options and keys. The node reads their values in two parts:
+//! [`options`] and [`RunParams`].
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::ensure;
+use anyhow::{anyhow, ensure};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
@@ -11,9 +15,9 @@ use tidewire_graph::{Class, TopicHint};
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_replay::{Progress, Reach, ReplayOptions, RunOptions, Summary};
 
-use super::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
+use super::kind::{Kind, KindHooks, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
-use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
+use crate::base::{Counts, NodeSpec, Report, Stop, bus, time};
 
 pub static KIND: Kind = Kind {
     name: "replay",
@@ -23,12 +27,12 @@ pub static KIND: Kind = Kind {
     takes_types: false,
     check: |params| options(params).map(drop),
     run,
-    stop_phase: Phase::Source,
-    resources: Profile::new(Class::Record, UrgentThread::Unknown),
+    stop_phase: StopPhase::Source,
+    resources: ResourceProfile::new(Class::Record, UrgentThread::Unknown),
     placement: Placement::Local,
     reads: &[],
     writes: &[TopicHint::Param("topics")],
-    hooks: Hooks::NONE,
+    hooks: KindHooks::NONE,
 };
 
 params::declare! {
@@ -101,6 +105,7 @@ params::declare! {
     }
 }
 
+/// Whether bridges may forward the replayed topics to other sites, from the value of `local`.
 pub fn reach(is_local: bool) -> Reach {
     if is_local { Reach::Local } else { Reach::Bridged }
 }
@@ -126,27 +131,41 @@ impl RunParams {
     }
 }
 
-/// The keys that take a duration or `inf` are strings, since JSON has no number for these.
-fn options(params: &Value) -> Result<ReplayOptions, String> {
+/// Reads and checks all parameters but the [`RunParams`].
+fn options(params: &Value) -> anyhow::Result<ReplayOptions> {
     let mut params = params.as_object().cloned().unwrap_or_default();
     params.retain(|key, _| !RunParams::KEYS.contains(&key.as_str()));
-    let mut take = |key: &str, parse: fn(&str) -> Result<f64, String>| {
-        let text = params.remove(key).map(|it| it.as_str().map_or(it.to_string(), str::to_owned));
-        text.map(|text| parse(&text).map_err(|error| format!("`{key}`: {error}"))).transpose()
-    };
-    let rate = take("rate", |text| text.parse().map_err(|_| format!("`{text}` is not a number")))?;
-    let [start, end, wait] =
-        ["start_offset", "end_offset", "wait"].map(|key| take(key, time::float_seconds));
-    let rest: ReplayOptions = params::check(&params.into())?;
+
+    // The keys that take a duration or `inf` are strings, since JSON has no number for these. They
+    // are taken out before serde sees them.
+    let rate = take_number(&mut params, "rate", |text| {
+        text.parse().map_err(|_| format!("`{text}` is not a number"))
+    })?;
+    let start_offset = take_number(&mut params, "start_offset", time::float_seconds);
+    let end_offset = take_number(&mut params, "end_offset", time::float_seconds);
+    let wait = take_number(&mut params, "wait", time::float_seconds);
+
+    let rest: ReplayOptions = params::from_json(&params.into())?;
     let options = ReplayOptions {
         rate: rate.unwrap_or(rest.rate),
-        start_offset: start?.unwrap_or(rest.start_offset),
-        end_offset: end?,
+        start_offset: start_offset?.unwrap_or(rest.start_offset),
+        end_offset: end_offset?,
         wait: wait?.unwrap_or(rest.wait),
         ..rest
     };
-    options.check().map_err(|error| error.to_string())?;
+    options.check()?;
     Ok(options)
+}
+
+/// Removes a key, and reads its value with the parser of its option.
+fn take_number(
+    params: &mut ParamMap,
+    key: &str,
+    parse: fn(&str) -> Result<f64, String>,
+) -> anyhow::Result<Option<f64>> {
+    let Some(value) = params.remove(key) else { return Ok(None) };
+    let number = parse(&params::text_of(&value)).map_err(|error| anyhow!("`{key}`: {error}"))?;
+    Ok(Some(number))
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
@@ -156,19 +175,16 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
         !options.start_paused || options.control.is_some(),
         "`start_paused`: nothing could end the pause; add `control: TOPIC`"
     );
-    let seen: Arc<Mutex<Option<Progress>>> = Arc::default();
+
+    let last_progress: Arc<Mutex<Option<Progress>>> = Arc::default();
     counts.provide({
-        let seen = seen.clone();
-        move || {
-            let progress = seen.lock();
-            let note =
-                progress.as_ref().map(|p| format!("{} samples", p.samples)).unwrap_or_default();
-            Report { ready: progress.is_some(), note, ..Report::default() }
-        }
+        let last_progress = last_progress.clone();
+        move || running_report(last_progress.lock().as_ref())
     });
+
     let participant = bus::join(spec.domain, &spec.name, &spec.network, options.qos.as_deref())?;
     let run_options = params::parse::<RunParams>(spec)?.into_options();
-    let on_progress = &mut |progress| *seen.lock() = Some(progress);
+    let on_progress = &mut |progress| *last_progress.lock() = Some(progress);
     let summary = tidewire_replay::run_with_options(
         &participant,
         &options,
@@ -176,23 +192,26 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
         stop.flag(),
         on_progress,
     )?;
-    let report = report(&summary);
+
+    let report = final_report(&summary);
     counts.provide(move || report.clone());
     Ok(())
 }
 
-fn report(summary: &Summary) -> Report {
+/// The node is ready once the player has reported any progress.
+fn running_report(progress: Option<&Progress>) -> Report {
+    let Some(progress) = progress else { return Report::default() };
+    Report { ready: true, note: format!("{} samples", progress.samples), ..Report::default() }
+}
+
+fn final_report(summary: &Summary) -> Report {
     let note = match summary.damaged {
         0 => String::new(),
         n => format!("{n} damaged parts of the recording left out"),
     };
     let mut report = Report { ready: true, note, ..Report::default() };
     for topic in &summary.topics {
-        report
-            .topics
-            .entry(topic.topic.clone())
-            .or_default()
-            .add(&TopicReport { written: topic.samples, ..TopicReport::default() });
+        report.topics.entry(topic.topic.clone()).or_default().written += topic.samples;
     }
     report
 }
@@ -210,7 +229,9 @@ mod tests {
         assert_eq!((read.rate, read.wait), (f64::INFINITY, 1_209_600.0));
         assert_eq!((read.start_offset, read.end_offset), (10.0, Some(20.0)));
         for (key, wrong) in [("rate", "0"), ("rate", "2s"), ("wait", "-1"), ("wait", "soon")] {
-            assert!(options(&json!({"dir": "a", key: wrong})).unwrap_err().contains(key));
+            assert!(
+                options(&json!({"dir": "a", key: wrong})).unwrap_err().to_string().contains(key)
+            );
         }
     }
 }

@@ -1,4 +1,8 @@
-//! The `stream` kind: a continuous SQL query.
+//! The `stream` kind: runs a continuous SQL query with `tidewire_standing`.
+//!
+//! The query follows a recording that another node writes, and emits the rows of each time window.
+//! A row is emitted again if a late sample changes it. The node joins the bus only to publish the
+//! rows.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,7 +14,7 @@ use serde_json::Value;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_standing::{Options, Row, Stats};
 
-use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
+use super::kind::{Kind, KindHooks, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output, time};
 
@@ -22,15 +26,15 @@ pub static KIND: Kind = Kind {
     takes_types: false,
     check,
     run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
-    stop_phase: Phase::Detector,
-    resources: Profile::new(Class::Compute, UrgentThread::Main),
+    stop_phase: StopPhase::Detector,
+    resources: ResourceProfile::new(Class::Compute, UrgentThread::Main),
     placement: Placement::WithRecorder,
     reads: &[],
     writes: &[TopicHint::Param("output")],
-    hooks: Hooks {
+    hooks: KindHooks {
         defaults: |launch, params| launch.default_dir(params),
-        role: Role::WritesWindows,
-        ..Hooks::NONE
+        role: NodeRole::WritesWindows,
+        ..KindHooks::NONE
     },
 };
 
@@ -62,16 +66,17 @@ params::declare! {
     }
 }
 
+/// Parses the value of `--late` into milliseconds.
 fn lateness(text: &str) -> Result<u64, String> {
     time::millis(text).map(i64::unsigned_abs)
 }
 
 const DEFAULT_LATENESS: Duration = Duration::from_secs(60);
 
-fn check(params: &Value) -> Result<(), String> {
-    tidewire_query::check_sql(&params::check::<Params>(params)?.sql)
-        .map(drop)
-        .map_err(|error| error.to_string())
+fn check(params: &Value) -> anyhow::Result<()> {
+    let params: Params = params::from_json(params)?;
+    tidewire_query::check_sql(&params.sql)?;
+    Ok(())
 }
 
 /// Runs the query until stopped, and passes each row to `emit`.
@@ -88,13 +93,17 @@ pub fn run(
         );
     };
     let output = params.output.map(|topic| spec.topic(&topic));
-    let join = |_: &String| spec.join();
-    let participant = output.as_ref().map(join).transpose()?;
-    let (stats, too_late) = (Arc::new(Stats::default()), Arc::new(AtomicU64::default()));
+    let participant = if output.is_some() { Some(spec.join()?) } else { None };
+
+    let stats = Arc::new(Stats::default());
+    let too_late = Arc::new(AtomicU64::default());
     counts.provide({
-        let (stats, too_late, output) = (stats.clone(), too_late.clone(), output.clone());
+        let stats = stats.clone();
+        let too_late = too_late.clone();
+        let output = output.clone();
         move || report(&stats, too_late.load(Relaxed), output.as_deref())
     });
+
     let options = Options {
         sql: params.sql,
         dir,
@@ -112,23 +121,26 @@ fn report(stats: &Stats, too_late: u64, topic: Option<&str>) -> Report {
     let rows = stats.rows.load(Relaxed);
     let refused = stats.refused.load(Relaxed);
     let count =
-        TopicReport { written: rows - refused.min(rows), refused, ..TopicReport::default() };
+        TopicReport { written: rows.saturating_sub(refused), refused, ..TopicReport::default() };
+
     let mut notes = Vec::new();
     if !stats.ready.load(Relaxed) {
         let waits = stats.waits.lock().map(|waits| waits.clone()).unwrap_or_default();
         notes.push(format!("waiting: {waits}"));
     }
     match stats.until.load(Relaxed) {
+        // No window is complete yet.
         i64::MIN => {}
         until => notes.push(format!("complete until {}", output::time(until))),
     }
-    let again = stats.again.load(Relaxed);
-    if again > 0 {
-        notes.push(format!("{} changed by late samples", output::number(again, "row")));
+    let changed_rows = stats.again.load(Relaxed);
+    if changed_rows > 0 {
+        notes.push(format!("{} changed by late samples", output::number(changed_rows, "row")));
     }
     if too_late > 0 {
         notes.push(format!("{} too late and left out", output::number(too_late, "input row")));
     }
+
     Report {
         ready: true,
         topics: topic.map(|topic| (topic.to_owned(), count)).into_iter().collect(),

@@ -1,8 +1,12 @@
-//! The `view` kind: shows samples and anomalies in Rerun.
+//! The `view` kind: shows the samples and anomalies of one or more sites in Rerun.
+//!
+//! [`Params`] only declares the options and keys; the node reads their values as [`ViewOptions`].
+//! The "target" is where the data goes: a native viewer, the web viewer, or a file.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Serialize, Serializer};
@@ -10,9 +14,17 @@ use serde_json::{Value, json};
 use tidewire_graph::{Class, Site, TopicHint};
 use tidewire_viewer::{SiteSource, Target, ViewOptions, ViewStats};
 
-use super::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, UrgentThread};
+use super::kind::{
+    Kind, KindHooks, LaunchContext, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread,
+};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, bus, output};
+
+/// How long a live viewer may take to close before its process exits anyway.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1200);
+
+/// The highest DDS domain.
+const MAX_DOMAIN: u16 = 232;
 
 pub static KIND: Kind = Kind {
     name: "view",
@@ -20,25 +32,25 @@ pub static KIND: Kind = Kind {
     command: Some("view"),
     params: Params::keys,
     takes_types: true,
-    check: |params| params::check::<ViewOptions>(params).map(drop),
+    check: params::check_as::<ViewOptions>,
     run,
-    stop_phase: Phase::Viewer,
-    resources: Profile {
+    stop_phase: StopPhase::Viewer,
+    resources: ResourceProfile {
         min_memory: 128 << 20,
         tunes_thinning: true,
-        ..Profile::new(Class::View, UrgentThread::Main)
+        ..ResourceProfile::new(Class::View, UrgentThread::Main)
     },
     placement: Placement::Local,
     reads: &[TopicHint::Named("*")],
     writes: &[],
-    hooks: Hooks { defaults, ..Hooks::NONE },
+    hooks: KindHooks { defaults, ..KindHooks::NONE },
 };
 
 params::declare! {
     /// Parameters of a `view` node.
     pub struct Params {
         /// A site to show [default: that of --domain] (repeatable)
-        #[arg(long = "site", value_name = "NAME=DOMAIN", value_parser = site)]
+        #[arg(long = "site", value_name = "NAME=DOMAIN", value_parser = parse_site)]
         pub sites: Vec<Value> => optional(Any)
             .help("List of {name, domain, interfaces, peers} [default: all sites]"),
         #[command(flatten)]
@@ -82,25 +94,33 @@ pub struct TargetOptions {
 
 impl Serialize for TargetOptions {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        match (&self.save, &self.connect) {
-            (Some(file), _) => to.collect_str(&format_args!("save:{}", file.display())),
-            (_, Some(url)) => to.collect_str(&format_args!("connect:{url}")),
-            _ if self.web => to.serialize_str("web"),
-            _ if self.spawn => to.serialize_str("spawn"),
-            _ => to.serialize_str("auto"),
+        if let Some(file) = &self.save {
+            to.collect_str(&format_args!("save:{}", file.display()))
+        } else if let Some(url) = &self.connect {
+            to.collect_str(&format_args!("connect:{url}"))
+        } else if self.web {
+            to.serialize_str("web")
+        } else if self.spawn {
+            to.serialize_str("spawn")
+        } else {
+            to.serialize_str("auto")
         }
     }
 }
 
-fn site(text: &str) -> Result<Value, String> {
-    let site = text.split_once('=').and_then(|(name, domain)| {
-        let domain: u16 = domain.parse().ok().filter(|domain| *domain <= 232)?;
-        Some(json!({ "name": name, "domain": domain }))
-    });
-    site.ok_or_else(|| "write NAME=DOMAIN with a domain of 0 to 232, such as plant=42".to_owned())
+/// Turns a value of `--site` into an entry of the key `sites`.
+fn parse_site(text: &str) -> Result<Value, &'static str> {
+    if let Some((name, domain)) = text.split_once('=')
+        && let Ok(domain) = domain.parse::<u16>()
+        && domain <= MAX_DOMAIN
+    {
+        return Ok(json!({ "name": name, "domain": domain }));
+    }
+    Err("write NAME=DOMAIN with a domain of 0 to 232, such as plant=42")
 }
 
-fn defaults(launch: &Launch, params: &mut ParamMap) {
+/// A viewer shows all sites of its launch file by default.
+fn defaults(launch: &LaunchContext, params: &mut ParamMap) {
     let sites = launch.graph.sites.iter().map(|Site { name, domain, interfaces, peers, .. }| {
         json!({ "name": name, "domain": domain, "interfaces": interfaces, "peers": peers })
     });
@@ -110,24 +130,29 @@ fn defaults(launch: &Launch, params: &mut ParamMap) {
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let options = options(spec)?;
     if !matches!(options.target, Target::Save(_)) {
-        end_soon_after(stop)?;
+        exit_soon_after(stop)?;
     }
     let types = bus::registry(&spec.types)?;
+
     let stats = Arc::new(ViewStats::default());
-    let place: Arc<Mutex<Option<String>>> = Arc::default();
+    // The viewer says where the user finds it once it is up, which also makes the node ready.
+    let location: Arc<Mutex<Option<String>>> = Arc::default();
     counts.provide({
-        let (stats, place) = (stats.clone(), place.clone());
-        move || report(&stats, place.lock().as_deref())
+        let stats = stats.clone();
+        let location = location.clone();
+        move || report(&stats, location.lock().as_deref())
     });
+
     tidewire_viewer::run_thinned(&options, &types, stop.flag(), &stats, counts.shows(), |line| {
-        *place.lock() = Some(line.to_owned());
-        // For the log of a launched viewer, and for a user at a terminal.
+        *location.lock() = Some(line.to_owned());
+        // This reaches the log of a launched viewer, or a user at a terminal.
         output::note(line);
     })?;
     Ok(())
 }
 
-/// Sites without discovery settings get those of the node.
+/// Reads the parameters. Without sites, the node's own is shown, and sites without discovery
+/// settings get those of the node.
 fn options(spec: &NodeSpec) -> anyhow::Result<ViewOptions> {
     let mut options: ViewOptions = params::parse(spec)?;
     options.qos = spec.qos.clone().or(options.qos);
@@ -143,20 +168,20 @@ fn options(spec: &NodeSpec) -> anyhow::Result<ViewOptions> {
 }
 
 /// A live view has nothing to save, so a viewer that closes slowly must not delay the end of a run.
-fn end_soon_after(stop: &Stop) -> std::io::Result<()> {
+fn exit_soon_after(stop: &Stop) -> std::io::Result<()> {
     let stop = stop.clone();
     let watch = move || {
         stop.wait_or(|| false);
-        std::thread::sleep(std::time::Duration::from_millis(1200));
+        std::thread::sleep(SHUTDOWN_TIMEOUT);
         tracing::warn!("the viewer did not shut down in time; stopped");
         std::process::exit(0);
     };
     std::thread::Builder::new().name("end".into()).spawn(watch).map(drop)
 }
 
-fn report(stats: &ViewStats, place: Option<&str>) -> Report {
+fn report(stats: &ViewStats, location: Option<&str>) -> Report {
     let undecoded = stats.undecoded.load(Ordering::Relaxed);
-    let mut note = place.unwrap_or_default().to_owned();
+    let mut note = location.unwrap_or_default().to_owned();
     if stats.waits.load(Ordering::Relaxed) {
         note.push_str(", which does not respond");
     }
@@ -165,7 +190,7 @@ fn report(stats: &ViewStats, place: Option<&str>) -> Report {
             " ({undecoded} samples of unknown types, or malformed ones, not shown)"
         ));
     }
-    Report { ready: place.is_some(), note, ..Report::default() }
+    Report { ready: location.is_some(), note, ..Report::default() }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use tidewire_resources::{Demand, Knobs, Urgent};
 use tidewire_store::StoreOptions;
 
 use crate::kinds;
-use crate::kinds::kind::{Phase, UrgentThread};
+use crate::kinds::kind::{StopPhase, UrgentThread};
 use crate::kinds::shared::cluster::is_clustered;
 
 /// The demand that its launch file declares for a node.
@@ -34,7 +34,7 @@ pub fn with_defaults(node: &Node, mut demand: Demand) -> Demand {
         UrgentThread::Named(name) => Urgent::Named(name.to_owned()),
     };
     // A commit interval that the user or a cluster has set is not tuned.
-    let commits = kind.stop_phase == Phase::Recorder
+    let commits = kind.stop_phase == StopPhase::Recorder
         && !params.contains_key("commit_ms")
         && !is_clustered(params);
     demand.resources.class.get_or_insert(profile.class);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::plan::Program;
 use super::program_domain::DOMAIN_VARIABLES;
 use super::supervisor::{Node, Supervisor};
-use crate::kinds::kind::{Phase, Role};
+use crate::kinds::kind::{NodeRole, StopPhase};
 
 /// A log's last line is cut to this length, since a program may print anything.
 const MAX_QUOTED_CHARS: usize = 200;
@@ -14,9 +14,9 @@ const MAX_QUOTED_CHARS: usize = 200;
 pub fn explain(supervisor: &Supervisor, ended: &BTreeSet<String>) -> Vec<String> {
     let nodes = &supervisor.nodes;
     let recorders: Vec<&Node> =
-        nodes.iter().filter(|node| node.has_role(Role::RecordsTopics)).collect();
+        nodes.iter().filter(|node| node.has_role(NodeRole::RecordsTopics)).collect();
     let sources: Vec<&Node> =
-        nodes.iter().filter(|node| node.plan.phase == Phase::Source).collect();
+        nodes.iter().filter(|node| node.plan.phase == StopPhase::Source).collect();
 
     let mut lines: Vec<String> = recorders.iter().copied().map(describe_recorder).collect();
     if recorders.is_empty() {

@@ -8,7 +8,7 @@ use tidewire_resources::host::{Abilities, Finding};
 use super::{demand, host_supervisor, plan, ros};
 use crate::base::output::number;
 use crate::kinds;
-use crate::kinds::kind::Launch;
+use crate::kinds::kind::LaunchContext;
 
 /// Returns the deployment, or every problem with its place.
 pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
@@ -37,7 +37,7 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
                 let (mut params, output) = (params.clone(), Path::new(""));
                 plan::take_types(&mut params);
                 let recording = plan::recording_for(graph, node, output);
-                let launch = Launch { graph, node, output, recording: recording.as_deref() };
+                let launch = LaunchContext { graph, node, output, recording: recording.as_deref() };
                 problems.extend((kind.hooks.check_files)(&launch, &params));
                 if let Err(what) = (kind.check)(&params.into()) {
                     let what = format!("the parameters of `{}` are invalid: {what}", node.name);

@@ -37,7 +37,7 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     }
     await_priority()?;
     if spec.resources.deadline.is_some() {
-        memory::lock();
+        memory::lock_pages();
     }
     let signalled = Stop::on_signals()?;
     let counts = Counts::default();
@@ -109,7 +109,7 @@ fn listen(
                 match message {
                     Ok(ToNode::Nodes(nodes)) => counts.meet(nodes),
                     Ok(ToNode::Tune(tuning)) => counts.tune(tuning),
-                    Ok(ToNode::Tidy) => memory::tidy(),
+                    Ok(ToNode::Tidy) => memory::release_unused(),
                     Ok(ToNode::Stopping) => _ = stopping.set(Instant::now()),
                     // An unknown message ends it, too.
                     Ok(ToNode::Stop(_)) | Err(_) => break,

@@ -15,7 +15,7 @@ use super::{demand, program_domain};
 use crate::base::bus::Network;
 use crate::base::{BusSpec, NodeSpec};
 use crate::kinds;
-use crate::kinds::kind::{self, Kind, Launch, ParamMap, Phase, Placement, Role};
+use crate::kinds::kind::{self, Kind, LaunchContext, NodeRole, ParamMap, Placement, StopPhase};
 use crate::kinds::shared::cluster::is_clustered;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ pub struct NodePlan {
     pub program: Program,
     /// `None` for an external program.
     pub kind: Option<&'static Kind>,
-    pub phase: Phase,
+    pub phase: StopPhase,
     /// Full names of nodes that must be ready before this one starts.
     pub needs: Vec<String>,
     pub readiness: Readiness,
@@ -91,7 +91,8 @@ impl Plan {
 
     /// Whether the run ends by itself once its sources have: it has some, and none of them is endless.
     pub fn has_finite_sources(&self) -> bool {
-        let mut sources = self.nodes.iter().filter(|node| node.phase == Phase::Source).peekable();
+        let mut sources =
+            self.nodes.iter().filter(|node| node.phase == StopPhase::Source).peekable();
         sources.peek().is_some() && sources.all(NodePlan::may_end)
     }
 }
@@ -161,11 +162,11 @@ fn plan(
         Command::Builtin { kind: kind_name, params } => {
             let (mut params, mut written) = (params.clone(), Vec::new());
             if let Some(kind) = kind {
-                if kind.stop_phase == Phase::Recorder {
+                if kind.stop_phase == StopPhase::Recorder {
                     params.insert("dir".into(), folder(node, output).display().to_string().into());
                 }
                 let recording = recording_for(graph, node, output);
-                let launch = Launch { graph, node, output, recording: recording.as_deref() };
+                let launch = LaunchContext { graph, node, output, recording: recording.as_deref() };
                 (kind.hooks.defaults)(&launch, &mut params);
                 written = kind.remapped_topics(&params);
             }
@@ -197,7 +198,7 @@ fn plan(
         site,
         program,
         kind,
-        phase: kind.map_or(Phase::Source, |kind| kind.stop_phase),
+        phase: kind.map_or(StopPhase::Source, |kind| kind.stop_phase),
         needs: node.needs.iter().map(full).collect(),
         readiness: node.readiness.clone(),
         respawn: node.respawn.clone(),
@@ -220,7 +221,7 @@ pub fn take_types(params: &mut ParamMap) -> Vec<PathBuf> {
 
 /// Whether a node records the topics of its site.
 pub fn records_topics(node: &Node) -> bool {
-    kinds::of(node).is_some_and(|(kind, _)| kind.hooks.role == Role::RecordsTopics)
+    kinds::of(node).is_some_and(|(kind, _)| kind.hooks.role == NodeRole::RecordsTopics)
 }
 
 /// The recorder whose host a node must share, unless the node names a host or a folder.
@@ -239,7 +240,7 @@ fn folder(node: &Node, output: &Path) -> PathBuf {
     dir.map_or_else(|| output.join(name), PathBuf::from)
 }
 
-/// See [`Launch::recording`].
+/// See [`LaunchContext::recording`].
 pub fn recording_for(graph: &Graph, node: &Node, output: &Path) -> Option<PathBuf> {
     recorder(graph, node).map(|recorder| folder(recorder, output))
 }
@@ -247,7 +248,7 @@ pub fn recording_for(graph: &Graph, node: &Node, output: &Path) -> Option<PathBu
 /// The recorder that a node queries: one that it needs, else the first of its site.
 fn recorder<'g>(graph: &'g Graph, node: &Node) -> Option<&'g Node> {
     let is_recorder = |other: &&Node| {
-        kinds::of(other).is_some_and(|(kind, _)| kind.stop_phase == Phase::Recorder)
+        kinds::of(other).is_some_and(|(kind, _)| kind.stop_phase == StopPhase::Recorder)
     };
     let mut recorders = graph.nodes.iter().filter(is_recorder);
     let needed = recorders.clone().find(|other| node.needs.contains(&other.name));
@@ -273,8 +274,8 @@ mod tests {
     fn sources_stop_first_and_recorders_after_bridges() {
         let phase = |kind| kinds::find(kind).unwrap().stop_phase;
         let order: Vec<_> = ["pump", "detect", "bridge", "record"].map(phase).into();
-        assert_eq!(order, Phase::STEPS);
-        assert_eq!(phase("view"), Phase::Viewer);
+        assert_eq!(order, StopPhase::SEQUENCE);
+        assert_eq!(phase("view"), StopPhase::Viewer);
     }
 
     #[test]
@@ -357,6 +358,6 @@ mod tests {
         assert_eq!(sites[1]["domain"], 43);
         let interfaces = [&sites[0]["interfaces"], &sites[1]["interfaces"]];
         assert_eq!(interfaces, [&serde_json::json!([]), &serde_json::json!(["lo"])]);
-        assert_eq!(node("lab/other").phase, Phase::Source);
+        assert_eq!(node("lab/other").phase, StopPhase::Source);
     }
 }

@@ -19,7 +19,7 @@ use super::summary::{self, Summary, TopicCounts};
 use super::supervisor::{Node, State, Supervisor};
 use crate::base::output::{self, plain};
 use crate::base::{Activity, NodeSpec};
-use crate::kinds::kind::{Phase, Role};
+use crate::kinds::kind::{NodeRole, StopPhase};
 
 pub struct Outcome {
     /// The sample counts and the detectors' score.
@@ -230,7 +230,7 @@ fn show_dashboards(supervisor: &Supervisor, display: Display) {
 
 fn show_viewers(supervisor: &Supervisor, quiet: bool) {
     let print = if quiet { output::note } else { output::say };
-    for node in supervisor.nodes.iter().filter(|node| node.plan.phase == Phase::Viewer) {
+    for node in supervisor.nodes.iter().filter(|node| node.plan.phase == StopPhase::Viewer) {
         if !node.report.note.is_empty() {
             let place = plain(&node.report.note);
             let place = place.strip_prefix("live view: ").unwrap_or(&place);
@@ -343,8 +343,8 @@ fn conclude(supervisor: &mut Supervisor, lasted: Duration, ended: &BTreeSet<Stri
         gaps: gaps(supervisor, &summary),
         failures: failure::all(supervisor),
         dashboards: supervisor.nodes.iter().filter_map(dashboard).collect(),
-        served: [notes(supervisor, Role::StoresRows), remote].concat(),
-        warnings: [Role::RecordsTopics, Role::RunsUserCode]
+        served: [notes(supervisor, NodeRole::StoresRows), remote].concat(),
+        warnings: [NodeRole::RecordsTopics, NodeRole::RunsUserCode]
             .map(|it| notes(supervisor, it))
             .concat(),
         nodes: supervisor.nodes.iter().map(|node| location(supervisor, node)).collect(),
@@ -410,16 +410,19 @@ fn counts(
 
 fn at_site<'a>(supervisor: &'a Supervisor, site: &'a str) -> impl Iterator<Item = &'a Node> {
     // Only written and recorded samples are counted, not those that a viewer or detector reads.
-    supervisor.nodes.iter().filter(move |n| n.plan.site == site && n.plan.phase != Phase::Viewer)
+    supervisor
+        .nodes
+        .iter()
+        .filter(move |n| n.plan.site == site && n.plan.phase != StopPhase::Viewer)
 }
 
 fn recorders<'a>(supervisor: &'a Supervisor, site: &'a str) -> impl Iterator<Item = &'a Node> {
-    at_site(supervisor, site).filter(|n| n.plan.phase == Phase::Recorder)
+    at_site(supervisor, site).filter(|n| n.plan.phase == StopPhase::Recorder)
 }
 
 fn gaps(supervisor: &Supervisor, summary: &Summary) -> Vec<Gap> {
     let away =
-        supervisor.nodes.iter().filter(|n| n.plan.phase == Phase::Recorder && n.restarts > 0);
+        supervisor.nodes.iter().filter(|n| n.plan.phase == StopPhase::Recorder && n.restarts > 0);
     away.map(|n| {
         let audits = || summary.topics.iter().filter(|b| b.site == n.plan.site);
         Gap {
@@ -440,7 +443,7 @@ fn dashboard(node: &Node) -> Option<Dashboard> {
 }
 
 /// The last notes of the nodes with this role.
-fn notes(supervisor: &Supervisor, role: Role) -> Vec<String> {
+fn notes(supervisor: &Supervisor, role: NodeRole) -> Vec<String> {
     let nodes =
         supervisor.nodes.iter().filter(|it| it.has_role(role) && !it.report.note.is_empty());
     nodes.map(|node| format!("{}: {}", node.plan.name, node.report.note)).collect()

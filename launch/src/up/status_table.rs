@@ -10,7 +10,7 @@ use super::supervisor::{Host, Node, State, Supervisor};
 use crate::base::output::{bytes, columns, count, micros, paint, plain, table};
 use crate::base::wrap::wrap;
 use crate::base::{Screen, TopicReport};
-use crate::kinds::kind::{Phase, Role};
+use crate::kinds::kind::{NodeRole, StopPhase};
 
 pub struct StatusTable {
     screen: Screen,
@@ -94,13 +94,13 @@ fn rows(nodes: &[Node]) -> BTreeMap<(String, String), Row> {
             let row = rows.entry((node.plan.site.clone(), topic.clone())).or_default();
             let report = node.topic(topic);
             row.written += report.written;
-            if node.plan.phase == Phase::Recorder {
+            if node.plan.phase == StopPhase::Recorder {
                 row.kept = report;
             }
         }
     }
     // Rows of windows carry the time of their window, so their age is not a latency.
-    for node in nodes.iter().filter(|node| node.has_role(Role::WritesWindows)) {
+    for node in nodes.iter().filter(|node| node.has_role(NodeRole::WritesWindows)) {
         for topic in node.topics() {
             if let Some(row) = rows.get_mut(&(node.plan.site.clone(), topic.clone())) {
                 row.kept.latency_us = None;
@@ -142,7 +142,7 @@ fn states(nodes: &[Node]) -> String {
 }
 
 fn anomalies(nodes: &[Node]) -> u64 {
-    let detectors = nodes.iter().filter(|node| node.has_role(Role::WritesAnomalies));
+    let detectors = nodes.iter().filter(|node| node.has_role(NodeRole::WritesAnomalies));
     detectors.filter_map(|node| node.report.details["anomalies"].as_u64()).sum()
 }
 

@@ -1,8 +1,12 @@
-//! The parameters of a bridge that say where its log is and how each topic is forwarded, and those of TLS.
+//! The parameters of a bridge that say how each topic is forwarded, where its log and its
+//! recordings are, and which TLS files it uses.
+//!
+//! The "log" holds samples until the other sites have them. It is in memory, or on disk if the
+//! bridge is "durable".
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use tidewire_bridge::{BridgeOptions, Mode, Options, Tls};
@@ -12,6 +16,7 @@ use crate::base::process;
 use crate::kinds::params::{self, Declared};
 use crate::kinds::shared::retention::{MaxAges, Size};
 
+// These are headings in `--help`.
 const TOPICS: &str = "Topics";
 const DURABLE: &str = "Store and forward";
 const RECORDING: &str = "Recording";
@@ -70,6 +75,7 @@ params::declare! {
         #[arg(long = "no-relay", num_args = 0, default_missing_value = "false")]
         pub relay: Option<bool> => optional(Bool)
             .help("Relay samples between other sites [default: true for a durable peer without `send`, `receive` and `namespaced`]"),
+        // `None` is a log in memory, and `Some(None)` is one in the default folder.
         /// Keep the log on disk, so that outages and restarts lose nothing [default: ~/.local/state/tidewire/bridge/SITE]
         #[arg(long, value_name = "DIR", help_heading = DURABLE)]
         #[serde(with = "log_dir")]
@@ -107,33 +113,35 @@ params::declare! {
 
 /// The parent folder of the logs of bridges that name none (XDG Base Directory Specification).
 pub fn default_log_dir() -> anyhow::Result<PathBuf> {
-    let state = process::xdg_dir("XDG_STATE_HOME", ".local/state");
-    Ok(state
-        .context("there is no home folder: name the folder of the bridge's log")?
-        .join("bridge"))
+    let state = process::xdg_dir("XDG_STATE_HOME", ".local/state")
+        .context("there is no home folder: name the folder of the bridge's log")?;
+    Ok(state.join("bridge"))
 }
 
-/// Whether two paths name one folder.
+/// Whether both paths are given and name one folder, which need not exist yet.
 pub fn is_same_folder(one: Option<&PathBuf>, other: Option<&PathBuf>) -> bool {
-    let place = |path: &PathBuf| path.canonicalize().or_else(|_| std::path::absolute(path)).ok();
-    one.and_then(place).is_some_and(|one| Some(one) == other.and_then(place))
+    let (Some(one), Some(other)) = (one, other) else { return false };
+    let resolve = |path: &Path| path.canonicalize().or_else(|_| std::path::absolute(path));
+    matches!((resolve(one), resolve(other)), (Ok(one), Ok(other)) if one == other)
 }
 
 impl Forwarding {
-    /// Splits a bridge's parameters into these and the rest.
-    pub fn split(all: &Value) -> Result<(Self, Value), String> {
+    /// Splits a bridge's parameters into these and those of [`BridgeOptions`].
+    pub fn split(params: &Value) -> anyhow::Result<(Self, Value)> {
         let names: Vec<&str> = Self::keys().iter().map(|key| key.spec.name).collect();
-        let all = all.as_object().cloned().unwrap_or_default().into_iter();
-        let (own, rest): (Map<_, _>, Map<_, _>) =
-            all.partition(|(name, _)| names.contains(&&**name));
-        Ok((params::check(&own.into())?, rest.into()))
+        let entries = params.as_object().cloned().unwrap_or_default();
+        let (forwarding, rest): (Map<_, _>, Map<_, _>) =
+            entries.into_iter().partition(|(name, _)| names.contains(&name.as_str()));
+        Ok((params::from_json(&forwarding.into())?, rest.into()))
     }
 
-    /// Whether a direction is given. An empty list counts: it asks for nothing, not for the default of everything.
+    /// Whether a direction is given. An empty list counts: it asks for nothing, not for the default
+    /// of everything.
     pub fn has_directions(&self) -> bool {
         self.send.is_some() || self.receive.is_some()
     }
 
+    /// The TLS files, if all three are given.
     pub fn tls(&self) -> Option<Tls> {
         Some(Tls {
             ca: self.tls_ca.clone()?,
@@ -142,29 +150,30 @@ impl Forwarding {
         })
     }
 
-    pub fn check(&self) -> Result<(), String> {
+    /// Refuses invalid values, and parameters that would have no effect.
+    pub fn check(&self) -> anyhow::Result<()> {
         MaxAges::try_from(self.keep.clone())?;
         let has_tls_file =
-            [&self.tls_ca, &self.tls_cert, &self.tls_key].iter().any(|it| it.is_some());
+            self.tls_ca.is_some() || self.tls_cert.is_some() || self.tls_key.is_some();
         if has_tls_file && self.tls().is_none() {
-            return Err("TLS needs all of `tls_ca`, `tls_cert` and `tls_key`".to_owned());
+            bail!("TLS needs all of `tls_ca`, `tls_cert` and `tls_key`");
         }
         if self.durable.is_none() {
             self.check_in_memory()?;
         }
         if self.record.is_none() && !self.keep.is_empty() {
-            return Err(
-                "`keep` applies to the recording that `record` names; `max_size` limits the log"
-                    .to_owned(),
-            );
+            bail!("`keep` applies to the recording that `record` names; `max_size` limits the log");
         }
         if is_same_folder(self.record.as_ref(), self.fill_from.as_ref()) {
-            return Err("`fill_from` names the recording of a recorder that runs while the bridge is down, not the bridge's own".to_owned());
+            bail!(
+                "`fill_from` names the recording of a recorder that runs while the bridge is down, not the bridge's own"
+            );
         }
-        self.apply_to(Options::in_memory())?.check().map_err(|error| error.to_string())
+        Ok(self.apply_to(Options::in_memory())?.check()?)
     }
 
-    fn check_in_memory(&self) -> Result<(), String> {
+    /// Refuses the parameters that need a log on disk.
+    fn check_in_memory(&self) -> anyhow::Result<()> {
         let resumes = "an upload resumes from the log on disk";
         let needs_disk = [
             ("max_size", self.max_size.is_some(), "a log in memory has 8 MiB for each topic"),
@@ -176,23 +185,23 @@ impl Forwarding {
             ("upload_from", self.upload_from.is_some(), resumes),
             ("upload_to", self.upload_to.is_some(), resumes),
         ];
-        match needs_disk.iter().find(|(_, is_given, _)| *is_given) {
-            Some((name, _, why)) => {
-                Err(format!("`{name}` is for durable bridges, since {why}: set `durable`, too"))
-            }
-            None => Ok(()),
+        for (name, is_given, why) in needs_disk {
+            ensure!(!is_given, "`{name}` is for durable bridges, since {why}: set `durable`, too");
         }
+        Ok(())
     }
 
+    /// Translates these parameters into the options of `tidewire_bridge`.
     pub fn options(&self, bridge: &BridgeOptions) -> anyhow::Result<Options> {
         let log = match &self.durable {
             None => Options::in_memory(),
             Some(Some(dir)) => Options::new(dir),
             Some(None) => Options::new(default_log_dir()?.join(&bridge.site)),
         };
-        let mut options = self.apply_to(log).map_err(anyhow::Error::msg)?;
-        // Behind a router all sites are linked directly. With directions or namespaces, a site is a hub of its own kind of topics:
-        // it must not hand one robot's commands to another.
+        let mut options = self.apply_to(log)?;
+
+        // Behind a router all sites are linked directly. With directions or namespaces, a site is a
+        // hub of its own kind of topics: it must not hand one robot's commands to another.
         let relays_by_default = self.durable.is_some()
             && bridge.mode == Mode::Peer
             && !self.has_directions()
@@ -201,15 +210,18 @@ impl Forwarding {
         Ok(options)
     }
 
-    fn apply_to(&self, mut options: Options) -> Result<Options, String> {
+    fn apply_to(&self, mut options: Options) -> anyhow::Result<Options> {
         options.sites.clone_from(&self.sites);
-        options.max_size = self.max_size.clone().map(Size::try_from).transpose()?.map(Size::bytes);
-        options.bandwidth =
-            self.bandwidth.clone().map(Bandwidth::try_from).transpose()?.map(|it| it.0);
+        let max_size = self.max_size.clone().map(Size::try_from).transpose()?;
+        options.max_size = max_size.map(Size::bytes);
+        let bandwidth = self.bandwidth.clone().map(Bandwidth::try_from).transpose()?;
+        options.bandwidth = bandwidth.map(|bandwidth| bandwidth.bytes_per_second);
+
         options.rate = by_pattern(&self.rate, "rate", Value::as_f64)?;
         options.priority =
             by_pattern(&self.priority, "priority", |value| value.as_i64()?.try_into().ok())?;
         options.max_age = by_pattern(&self.max_age, "age", values::age)?;
+
         options.compress.clone_from(&self.compress);
         options.in_order.clone_from(&self.in_order);
         options.live_only.clone_from(&self.live_only);
@@ -222,16 +234,18 @@ impl Forwarding {
     }
 }
 
+/// Parses the value of each topic pattern. `what` names such a value in an error.
 fn by_pattern<T>(
-    all: &[(String, Value)],
+    pairs: &[(String, Value)],
     what: &str,
-    read: fn(&Value) -> Option<T>,
-) -> Result<Vec<(String, T)>, String> {
+    parse: fn(&Value) -> Option<T>,
+) -> anyhow::Result<Vec<(String, T)>> {
     let mut values = Vec::new();
-    for (topic, value) in all {
-        let read =
-            read(value).ok_or_else(|| format!("{value} is not a valid {what} for `{topic}`"))?;
-        values.push((topic.clone(), read));
+    for (topic, value) in pairs {
+        let Some(parsed) = parse(value) else {
+            bail!("{value} is not a valid {what} for `{topic}`");
+        };
+        values.push((topic.clone(), parsed));
     }
     Ok(values)
 }
@@ -255,8 +269,10 @@ mod tests {
             (json!({"durable": 5}), "folder of the log"),
             (json!({"tls_ca": "ca.pem"}), "all of"),
         ] {
-            let error = Forwarding::split(&params).and_then(|(own, _)| own.check()).unwrap_err();
-            assert!(error.contains(words), "{params}: {error}");
+            let error = Forwarding::split(&params)
+                .and_then(|(forwarding, _)| forwarding.check())
+                .unwrap_err();
+            assert!(error.to_string().contains(words), "{params}: {error}");
         }
     }
 
@@ -270,8 +286,12 @@ mod tests {
             (json!({"durable": "log", "send": ["/cmd_vel"]}), false),
             (json!({"durable": "log", "namespaced": ["*"]}), false),
         ] {
-            let (own, _) = Forwarding::split(&params).unwrap();
-            assert_eq!(own.options(&BridgeOptions::default()).unwrap().relay, relays, "{params}");
+            let (forwarding, _) = Forwarding::split(&params).unwrap();
+            assert_eq!(
+                forwarding.options(&BridgeOptions::default()).unwrap().relay,
+                relays,
+                "{params}"
+            );
         }
     }
 }

@@ -1,4 +1,7 @@
 //! The `bridge` kind: forwards topics between sites over zenoh.
+//!
+//! `tidewire_bridge` does the forwarding. This module translates the node's parameters for it, and
+//! plugs in what needs a store: [`recording`] and [`uploads`] of snapshots.
 
 pub mod forwarding;
 mod recording;
@@ -16,12 +19,15 @@ use tidewire_graph::{Class, TopicHint};
 use tidewire_idl::TypeRegistry;
 
 use self::forwarding::{Forwarding, is_same_folder};
-use self::recording::{Recorded, Recorder};
+use self::recording::{BackfillSource, BridgeRecorder};
 use self::uploads::{SnapshotInbox, SnapshotOutbox};
-use super::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
+use super::kind::{Kind, KindHooks, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
 use super::shared::retention;
-use crate::base::{Counts, NodeSpec, Report, Stop, Usage, bus};
+use crate::base::{Counts, NodeSpec, Report, Stop, bus};
+
+/// How often the trial handshake is repeated while its endpoint is unreachable.
+const HANDSHAKE_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 pub static KIND: Kind = Kind {
     name: "bridge",
@@ -31,12 +37,12 @@ pub static KIND: Kind = Kind {
     takes_types: true,
     check,
     run,
-    stop_phase: Phase::Bridge,
-    resources: Profile::new(Class::Record, UrgentThread::Unknown),
+    stop_phase: StopPhase::Bridge,
+    resources: ResourceProfile::new(Class::Record, UrgentThread::Unknown),
     placement: Placement::Local,
     reads: &[TopicHint::ParamOr("allow", "*"), TopicHint::Param("send")],
     writes: &[TopicHint::ParamOr("allow", "*"), TopicHint::Param("receive")],
-    hooks: Hooks::NONE,
+    hooks: KindHooks::NONE,
 };
 
 params::declare! {
@@ -83,16 +89,18 @@ pub enum Mode {
     Client,
 }
 
-fn check(params: &serde_json::Value) -> Result<(), String> {
-    let (own, rest) = Forwarding::split(params)?;
-    params::check::<BridgeOptions>(&rest)?;
-    own.check()
+fn check(params: &serde_json::Value) -> anyhow::Result<()> {
+    let (forwarding, rest) = Forwarding::split(params)?;
+    params::check_as::<BridgeOptions>(&rest)?;
+    forwarding.check()
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let (forwarding, params) = Forwarding::split(&spec.params).map_err(Usage)?;
-    forwarding.check().map_err(Usage)?;
-    let mut options = options(&NodeSpec { params, ..spec.clone() })?;
+    let (forwarding, rest) = Forwarding::split(&spec.params).map_err(params::usage)?;
+    forwarding.check().map_err(params::usage)?;
+
+    let mut options = options(&NodeSpec { params: rest, ..spec.clone() })?;
+    // The default of `allow` would let every topic cross both ways.
     if forwarding.has_directions() && spec.params.get("allow").is_none() {
         options.allow.clear();
     }
@@ -101,15 +109,24 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
             "`history_mib` has no effect, since a durable bridge keeps the history on disk"
         );
     }
-    if let Some(tls) = forwarding.tls() {
-        tls.secure(&mut options)?;
-        options.connect.iter().for_each(|endpoint| try_tls(tls.clone(), endpoint.clone()));
-    } else if let Some(bare) =
-        options.listen.iter().chain(&options.connect).find(|it| it.starts_with("tls/"))
-    {
-        anyhow::bail!("{bare} needs certificates: give `tls_ca`, `tls_cert` and `tls_key`");
-    }
+    set_up_tls(forwarding.tls(), &mut options)?;
+
     forward(&options, forwarding, &bus::registry(&spec.types)?, stop, counts)
+}
+
+fn set_up_tls(tls: Option<Tls>, options: &mut BridgeOptions) -> anyhow::Result<()> {
+    let Some(tls) = tls else {
+        let mut endpoints = options.listen.iter().chain(&options.connect);
+        if let Some(bare) = endpoints.find(|endpoint| endpoint.starts_with("tls/")) {
+            anyhow::bail!("{bare} needs certificates: give `tls_ca`, `tls_cert` and `tls_key`");
+        }
+        return Ok(());
+    };
+    tls.secure(options)?;
+    for endpoint in &options.connect {
+        warn_if_handshake_fails(tls.clone(), endpoint.clone());
+    }
+    Ok(())
 }
 
 /// Opens the recordings that the parameters name, and bridges until it is stopped.
@@ -121,21 +138,25 @@ fn forward(
     counts: &Counts,
 ) -> anyhow::Result<()> {
     let options = params.options(bridge)?;
-    let keep = retention::keep(params.keep.try_into().map_err(anyhow::Error::msg)?, None, None);
-    let mut recorder = params.record.as_ref().map(|dir| Recorder::open(dir, keep)).transpose()?;
-    let mut past = params.fill_from.map(Recorded);
+    let keep = retention::for_store(params.keep.try_into()?, None, None);
+    let mut recorder =
+        params.record.as_ref().map(|dir| BridgeRecorder::open(dir, keep)).transpose()?;
+    let mut past = params.fill_from.map(|dir| BackfillSource { dir });
     let mut outbox = params.upload_from.map(|dir| SnapshotOutbox::new(dir, &options.dir));
+    // A recording has one writer, so uploads into the bridge's own go through its open store.
     let is_own_recording = is_same_folder(params.upload_to.as_ref(), params.record.as_ref());
-    let own_store = if is_own_recording { recorder.as_ref().map(Recorder::store) } else { None };
+    let own_store =
+        if is_own_recording { recorder.as_ref().map(BridgeRecorder::store) } else { None };
     let mut inbox = params.upload_to.map(|recording| SnapshotInbox { recording, own_store });
 
-    let last = Arc::new(Mutex::new(Report::default()));
+    let last_report = Arc::new(Mutex::new(Report::default()));
     counts.provide({
-        let last = last.clone();
-        move || last.lock().clone()
+        let last_report = last_report.clone();
+        move || last_report.lock().clone()
     });
     let is_durable = params.durable.is_some();
-    let on_status = |status: &Status| *last.lock() = report::report(status, is_durable);
+    let on_status = |status: &Status| *last_report.lock() = report::report(status, is_durable);
+
     let mut hooks = tidewire_bridge::Hooks::default();
     hooks.recording = recorder.as_mut().map(|recorder| recorder as _);
     hooks.past = past.as_mut().map(|past| past as _);
@@ -143,24 +164,28 @@ fn forward(
     hooks.inbox = inbox.as_mut().map(|inbox| inbox as _);
     hooks.told = Some(&on_status);
     tidewire_bridge::run_with(bridge, &options, types, stop.flag(), hooks)?;
-    // It shares the recorder's store.
+
+    // The inbox may share the recorder's store, which only its last owner can close.
     drop(inbox);
-    recorder.map_or(Ok(()), Recorder::close)
+    recorder.map_or(Ok(()), BridgeRecorder::close)
 }
 
 /// Warns if the TLS handshake with an endpoint fails, as soon as the endpoint is reachable.
-fn try_tls(tls: Tls, endpoint: String) {
+fn warn_if_handshake_fails(tls: Tls, endpoint: String) {
     std::thread::spawn(move || {
         let why = loop {
             match tls.why_not(&endpoint) {
                 Ok(why) => break why,
-                Err(_) => std::thread::sleep(Duration::from_secs(10)),
+                Err(_) => std::thread::sleep(HANDSHAKE_RETRY_INTERVAL),
             }
         };
-        why.inspect(|why| tracing::warn!("{why}"));
+        if let Some(why) = why {
+            tracing::warn!("{why}");
+        }
     });
 }
 
+/// Reads the parameters, and adds the node's domain, network, QoS and site.
 fn options(spec: &NodeSpec) -> anyhow::Result<BridgeOptions> {
     let mut options: BridgeOptions = params::parse(spec)?;
     options.domain = spec.domain;
@@ -168,6 +193,7 @@ fn options(spec: &NodeSpec) -> anyhow::Result<BridgeOptions> {
     options.peers.clone_from(&spec.network.peers);
     options.qos = spec.qos.clone().or(options.qos);
     if spec.params.get("site").is_none() {
+        // A node's full name is `site/name`.
         options.site = spec.name.split('/').next().unwrap_or_default().to_owned();
     }
     Ok(options)

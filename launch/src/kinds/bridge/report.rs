@@ -1,4 +1,7 @@
-//! A bridge's status as the report of a node.
+//! Turns a bridge's status into the report of a node.
+//!
+//! In the status, a "flow" is one topic from one site. The `why` of a site says why it is not
+//! connected, and that of a flow says why it is blocked.
 
 use tidewire_bridge::Status;
 
@@ -9,6 +12,7 @@ pub fn report(status: &Status, is_durable: bool) -> Report {
     if is_durable {
         report.bytes_on_disk = status.log_bytes;
     }
+    // The node counts as the writer of what other sites have sent to this one.
     for flow in status.topics.iter().filter(|flow| flow.from != status.site && flow.written > 0) {
         let topic = flow.published_as.as_ref().unwrap_or(&flow.topic);
         report.topics.entry(topic.clone()).or_default().written += flow.written;
@@ -35,11 +39,15 @@ fn note(status: &Status) -> String {
             None => {}
         }
     }
+
     for flow in &status.topics {
-        notes.extend(flow.why.as_ref().map(|why| format!("{} waits: {why}", flow.topic)));
+        if let Some(why) = &flow.why {
+            notes.push(format!("{} waits: {why}", flow.topic));
+        }
     }
+
     let dropped: u64 =
-        status.topics.iter().flat_map(|flow| &flow.dropped).map(|it| it.samples).sum();
+        status.topics.iter().flat_map(|flow| &flow.dropped).map(|loss| loss.samples).sum();
     if dropped > 0 {
         notes.push(format!("{} dropped", output::number(dropped, "sample")));
     }

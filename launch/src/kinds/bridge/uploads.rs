@@ -1,4 +1,8 @@
-//! Snapshots that a bridge uploads from a recording, or delivers to one.
+//! Connects a bridge with the snapshots of recordings.
+//!
+//! A snapshot is the stretch of samples that a recorder in snapshot mode has written on a trigger.
+//! The bridge carries it to another site in opaque chunks, which `tidewire_capture` makes and
+//! reads.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,9 +11,10 @@ use tidewire_bridge::{Failure, Inbox, Outbox, TopicTest};
 use tidewire_capture::upload;
 use tidewire_store::Store;
 
-/// How far the snapshots are uploaded, in the folder of the bridge's log.
+/// This file in the folder of the bridge's log says how far the snapshots are uploaded.
 const PROGRESS_FILE: &str = "uploaded.json";
 
+/// Supplies the snapshots of the recording that `upload_from` names.
 pub struct SnapshotOutbox {
     recording: PathBuf,
     progress_file: PathBuf,
@@ -34,13 +39,18 @@ impl Outbox for SnapshotOutbox {
     }
 
     fn confirm(&mut self) -> Result<(), Failure> {
-        Ok(self.opened.as_mut().map_or(Ok(()), upload::Outbox::confirm)?)
+        if let Some(outbox) = &mut self.opened {
+            outbox.confirm()?;
+        }
+        Ok(())
     }
 }
 
+/// Adds the snapshots of other sites to the recording that `upload_to` names.
 pub struct SnapshotInbox {
     pub recording: PathBuf,
-    /// Present if the recording is the bridge's own. Otherwise its recorder imports what is delivered.
+    /// The open store, if the bridge itself writes the recording. Otherwise the recorder that
+    /// writes it imports what is delivered.
     pub own_store: Option<Arc<Store>>,
 }
 

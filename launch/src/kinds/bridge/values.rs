@@ -1,8 +1,22 @@
-//! The forms of a bridge's parameters on the command line and in launch files.
+//! Parses the values of a bridge's parameters. The two inner modules are for `#[serde(with)]`, and
+//! the `pattern_and` functions are value parsers for clap.
 
 use serde_json::Value;
 
 use crate::base::time;
+use crate::kinds::params;
+
+#[derive(Debug, thiserror::Error)]
+pub enum BridgeValueError {
+    #[error("write a topic or a pattern, `=` and a number, such as 'camera*=2'")]
+    NoPatternAndNumber,
+    #[error("write a topic or a pattern, `=` and a time, such as '/cmd_vel=500ms'")]
+    NoPatternAndAge,
+    #[error("{0}")]
+    Age(String),
+    #[error("`{0}` is not a bandwidth: write 2Mbit, 512kbit or 250kB")]
+    Bandwidth(String),
+}
 
 /// The key `durable`: `true` for the default folder, a folder, or `false`.
 pub mod log_dir {
@@ -10,29 +24,36 @@ pub mod log_dir {
 
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+    /// `None` is a log in memory, and `Some(None)` is one in the default folder.
     type LogDir = Option<Option<PathBuf>>;
 
     #[derive(Serialize, Deserialize)]
     #[serde(untagged, expecting = "`durable` is true, or the folder of the log")]
-    enum Key {
+    enum DurableKey {
         Enabled(bool),
         In(PathBuf),
     }
 
     pub fn serialize<S: Serializer>(dir: &LogDir, to: S) -> Result<S::Ok, S::Error> {
-        dir.clone().map(|dir| dir.map_or(Key::Enabled(true), Key::In)).serialize(to)
+        let key = match dir {
+            None => None,
+            Some(None) => Some(DurableKey::Enabled(true)),
+            Some(Some(dir)) => Some(DurableKey::In(dir.clone())),
+        };
+        key.serialize(to)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<LogDir, D::Error> {
         Ok(match Option::deserialize(from)? {
-            None | Some(Key::Enabled(false)) => None,
-            Some(Key::Enabled(true)) => Some(None),
-            Some(Key::In(dir)) => Some(Some(dir)),
+            None | Some(DurableKey::Enabled(false)) => None,
+            Some(DurableKey::Enabled(true)) => Some(None),
+            Some(DurableKey::In(dir)) => Some(Some(dir)),
         })
     }
 }
 
-/// Values per topic pattern, as a map. The first match applies, so a repeated pattern keeps its first value.
+/// Values per topic pattern, as a map. The first match applies, so a repeated pattern keeps its
+/// first value.
 pub mod pairs {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
     use serde_json::{Map, Value};
@@ -52,28 +73,28 @@ pub mod pairs {
     }
 }
 
-/// A pattern with a number, as in `camera*=2`.
+/// Parses a pattern with a number, as in `camera*=2`.
 pub fn pattern_and<T: std::str::FromStr + Into<Value>>(
     text: &str,
-) -> Result<(String, Value), String> {
-    let pair =
-        split_pair(text).filter(|(_, number)| number.contains(|it: char| it.is_ascii_digit()));
-    let pair =
-        pair.and_then(|(topic, number)| Some((topic.to_owned(), number.parse::<T>().ok()?.into())));
-    pair.ok_or_else(|| {
-        "write a topic or a pattern, `=` and a number, such as 'camera*=2'".to_owned()
-    })
+) -> Result<(String, Value), BridgeValueError> {
+    // Requiring a digit keeps out `inf` and `NaN`, which JSON cannot hold.
+    if let Some((topic, number)) = split_pair(text)
+        && number.contains(|c: char| c.is_ascii_digit())
+        && let Ok(number) = number.parse::<T>()
+    {
+        return Ok((topic.to_owned(), number.into()));
+    }
+    Err(BridgeValueError::NoPatternAndNumber)
 }
 
-/// A pattern with an age, as in `/cmd_vel=500ms`.
-pub fn pattern_and_age(text: &str) -> Result<(String, Value), String> {
-    let (topic, age) = split_pair(text)
-        .ok_or("write a topic or a pattern, `=` and a time, such as '/cmd_vel=500ms'")?;
-    time::duration(age)?;
+/// Parses a pattern with an age, as in `/cmd_vel=500ms`. The age stays text, as in a launch file.
+pub fn pattern_and_age(text: &str) -> Result<(String, Value), BridgeValueError> {
+    let (topic, age) = split_pair(text).ok_or(BridgeValueError::NoPatternAndAge)?;
+    time::duration(age).map_err(BridgeValueError::Age)?;
     Ok((topic.to_owned(), age.into()))
 }
 
-/// Names may have any character, and values have no `=`.
+/// Splits at the last `=`, since names may have any character and values have no `=`.
 fn split_pair(text: &str) -> Option<(&str, &str)> {
     let (topic, value) = text.rsplit_once('=')?;
     // `record` writes its `--max-hz` with `:=`.
@@ -81,43 +102,41 @@ fn split_pair(text: &str) -> Option<(&str, &str)> {
     (!topic.is_empty()).then_some((topic, value.trim()))
 }
 
-/// Seconds, or a text such as `500ms`.
+/// Reads seconds, or a text such as `500ms`.
 pub fn age(value: &Value) -> Option<std::time::Duration> {
-    match value {
-        Value::String(text) => time::duration(text).ok(),
-        other => time::duration(&other.to_string()).ok(),
-    }
+    time::duration(&params::text_of(value)).ok()
 }
 
-/// Bytes per second: `2Mbit` or `250kB`.
+/// A limit such as `2Mbit` or `250kB`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bandwidth(pub u64);
+pub struct Bandwidth {
+    pub bytes_per_second: u64,
+}
 
 impl TryFrom<String> for Bandwidth {
-    type Error = String;
+    type Error = BridgeValueError;
 
-    fn try_from(text: String) -> Result<Self, String> {
-        let whole = text.trim().trim_end_matches("/s");
-        let (number, unit) = whole.split_at(whole.find(char::is_alphabetic).unwrap_or(whole.len()));
+    fn try_from(text: String) -> Result<Self, BridgeValueError> {
+        let amount = text.trim().trim_end_matches("/s");
+        let unit_start = amount.find(char::is_alphabetic).unwrap_or(amount.len());
+        let (number, unit) = amount.split_at(unit_start);
+
         let (scale, unit) = match unit.split_at_checked(1) {
             Some(("k" | "K", unit)) => (1e3, unit),
             Some(("m" | "M", unit)) => (1e6, unit),
             Some(("g" | "G", unit)) => (1e9, unit),
             _ => (1.0, unit),
         };
-        // `Mb` is bits to some people and bytes to others.
-        let each = [("bit", 0.125), ("bps", 0.125), ("B", 1.0)]
-            .into_iter()
-            .find(|(name, _)| *name == unit);
-        let bytes = number
-            .trim()
-            .parse::<f64>()
-            .ok()
-            .zip(each)
-            .map(|(number, (_, each))| number * scale * each);
-        let bytes = bytes
-            .ok_or_else(|| format!("`{text}` is not a bandwidth: write 2Mbit, 512kbit or 250kB"))?;
-        Ok(Self(bytes as u64))
+        let bytes_per_unit = match unit {
+            "bit" | "bps" => 1.0 / 8.0,
+            "B" => 1.0,
+            // This includes `Mb`, which is bits to some people and bytes to others.
+            _ => return Err(BridgeValueError::Bandwidth(text)),
+        };
+        let Ok(number) = number.trim().parse::<f64>() else {
+            return Err(BridgeValueError::Bandwidth(text));
+        };
+        Ok(Self { bytes_per_second: (number * scale * bytes_per_unit) as u64 })
     }
 }
 
@@ -127,7 +146,9 @@ mod tests {
 
     #[test]
     fn bandwidths_are_bits_or_bytes_and_never_guessed() {
-        let read = |text: &str| Bandwidth::try_from(text.to_owned()).ok().map(|it| it.0);
+        let read = |text: &str| {
+            Bandwidth::try_from(text.to_owned()).ok().map(|limit| limit.bytes_per_second)
+        };
         for (text, bytes) in
             [("2Mbit", 250_000), ("1.5 Mbit/s", 187_500), ("64kbps", 8000), ("250kB", 250_000)]
         {

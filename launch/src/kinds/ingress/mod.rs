@@ -1,11 +1,17 @@
-//! The `ingress` kind: publishes samples that arrive on Unix sockets and UDP, and from MQTT brokers.
+//! The `ingress` kind: publishes samples that arrive on Unix sockets and UDP, and from MQTT
+//! brokers.
+//!
+//! An endpoint takes either binary "frames" or "lines" of InfluxDB line protocol. With `server`,
+//! the lines bypass the bus and go through a disk buffer to that server, the "upstream". [`Params`]
+//! only declares the options and keys; [`IngressSettings::parse`] reads their values.
 
 pub mod mqtt;
 pub mod upstream;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
+use anyhow::bail;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use tidewire_client::{Buffer, Status};
@@ -17,7 +23,9 @@ use tidewire_ingress::{
 
 use self::mqtt::Mqtt;
 use self::upstream::{Sending, Upstream};
-use super::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, UrgentThread};
+use super::kind::{
+    Kind, KindHooks, LaunchContext, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread,
+};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, Usage, bus};
 
@@ -27,14 +35,14 @@ pub static KIND: Kind = Kind {
     command: Some("ingress"),
     params: Params::keys,
     takes_types: true,
-    check,
+    check: |params| IngressSettings::parse(params.clone()).map(drop),
     run,
-    stop_phase: Phase::Source,
-    resources: Profile::new(Class::Control, UrgentThread::Unknown),
+    stop_phase: StopPhase::Source,
+    resources: ResourceProfile::new(Class::Control, UrgentThread::Unknown),
     placement: Placement::Local,
     reads: &[],
     writes: &[TopicHint::ParamOr("allow", "*")],
-    hooks: Hooks { defaults, ..Hooks::NONE },
+    hooks: KindHooks { defaults, ..KindHooks::NONE },
 };
 
 params::declare! {
@@ -77,7 +85,7 @@ params::declare! {
         pub mode: String => optional(Text),
         /// IDL type (and topic) of a measurement [default: tidewire::line::Row] (repeatable)
         #[arg(long = "map", value_name = "MEASUREMENT=TYPE[@TOPIC]", help_heading = "Line protocol")]
-        #[serde(serialize_with = "measurements")]
+        #[serde(serialize_with = "serialize_measurements")]
         pub measurements: Vec<String> => optional(Map(&Text))
             .help("TYPE or TYPE@TOPIC per measurement"),
         /// Tag that names the collection point
@@ -87,8 +95,8 @@ params::declare! {
         #[arg(long, value_enum, default_value_t = Precision::Ns, help_heading = "Line protocol")]
         pub precision: Precision => optional(params::choice::<Precision>()),
         /// Receive path of UDP datagrams
-        #[arg(long, value_enum, default_value_t = Rung::Auto, help_heading = "UDP")]
-        pub rung: Rung => optional(params::choice::<Rung>()),
+        #[arg(long, value_enum, default_value_t = ReceiveMethod::Auto, help_heading = "UDP")]
+        pub rung: ReceiveMethod => optional(params::choice::<ReceiveMethod>()),
         /// Network interface for multicast and AF_XDP [default: the one with the address]
         #[arg(long, default_value = "", hide_default_value = true, value_name = "NAME", help_heading = "UDP")]
         pub udp_interface: String => optional(Text),
@@ -130,7 +138,7 @@ impl From<Precision> for tidewire_client::Precision {
 /// Receive paths of datagrams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Rung {
+pub enum ReceiveMethod {
     /// The fastest that works
     Auto,
     /// AF_XDP, program in the driver
@@ -148,11 +156,12 @@ pub fn mapping(text: &str) -> Option<(&str, &str)> {
     text.split_once('=').filter(|(name, target)| !name.is_empty() && !target.is_empty())
 }
 
-fn measurements<S: Serializer>(texts: &[String], to: S) -> Result<S::Ok, S::Error> {
+/// Turns the values of `--map` into the map that the key `measurements` takes.
+fn serialize_measurements<S: Serializer>(texts: &[String], to: S) -> Result<S::Ok, S::Error> {
     to.collect_map(texts.iter().filter_map(|text| mapping(text)))
 }
 
-fn defaults(launch: &Launch, params: &mut ParamMap) {
+fn defaults(launch: &LaunchContext, params: &mut ParamMap) {
     launch.default_point(params);
     // Clients choose the topic names, so the namespace cannot be applied by remapping.
     let namespace = &launch.node.namespace;
@@ -160,65 +169,88 @@ fn defaults(launch: &Launch, params: &mut ParamMap) {
     params.entry("prefix").or_insert(prefix.into());
 }
 
-/// Checks parameters without listening.
-fn check(params: &Value) -> Result<(), String> {
-    read(params.clone()).map(drop)
+/// A node's parameters, split by the part that uses them.
+struct IngressSettings {
+    options: IngressOptions,
+    brokers: MqttOptions,
+    upstream: Option<Upstream>,
 }
 
-/// Splits the parameters into those of the ingress, of its brokers, and of the server that receives its lines.
-fn read(mut params: Value) -> Result<(IngressOptions, MqttOptions, Option<Upstream>), String> {
-    let brokers = mqtt::take(&mut params)?;
-    let upstream = Upstream::take(&mut params)?;
-    let options: IngressOptions = serde_json::from_value(params).map_err(|e| e.to_string())?;
-    brokers.check(&options).map_err(|error| error.to_string())?;
-    if let Some(upstream) = &upstream {
-        upstream.check()?;
-        if upstream.sending.buffer.is_none() {
-            let what = "lines for a server need a folder in which they wait for it: give `buffer`";
-            return Err(what.into());
+impl IngressSettings {
+    /// Reads and checks the parameters without listening.
+    fn parse(mut params: Value) -> anyhow::Result<Self> {
+        // MQTT comes first: if there is a broker, `buffer` and `ca_file` are meant for it.
+        let brokers = mqtt::take(&mut params)?;
+        let upstream = Upstream::take(&mut params)?;
+        let options: IngressOptions = serde_json::from_value(params)?;
+
+        brokers.check(&options)?;
+        if let Some(upstream) = &upstream {
+            upstream.check()?;
+            if upstream.sending.buffer.is_none() {
+                bail!("lines for a server need a folder in which they wait for it: give `buffer`");
+            }
+            if !options.measurements.is_empty() {
+                bail!(
+                    "lines for a server are forwarded as they are: leave out `measurements` (--map)"
+                );
+            }
         }
-        if !options.measurements.is_empty() {
-            let what =
-                "lines for a server are forwarded as they are: leave out `measurements` (--map)";
-            return Err(what.into());
-        }
+        Ok(Self { options, brokers, upstream })
     }
-    Ok((options, brokers, upstream))
 }
 
-pub fn frame_size(text: &str) -> Result<usize, String> {
+/// Parses the value of `--max-frame`.
+pub fn frame_size(text: &str) -> Result<usize, Usage> {
     let bytes = tidewire_graph::parse_size(text).and_then(|bytes| bytes.try_into().ok());
-    bytes.ok_or_else(|| format!("`{text}` is not a size: write 65536 or 1MiB"))
+    bytes.ok_or_else(|| Usage(format!("`{text}` is not a size: write 65536 or 1MiB")))
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let (mut options, mut brokers, upstream) = read(spec.params.clone()).map_err(Usage)?;
-    mqtt::complete(&mut brokers, spec)?;
+    let IngressSettings { mut options, mut brokers, upstream } =
+        IngressSettings::parse(spec.params.clone()).map_err(params::usage)?;
+    mqtt::add_defaults(&mut brokers, spec)?;
     options.wait_for.extend(spec.wait_for.iter().cloned());
     let types = bus::registry(&spec.types)?;
     let profile = bus::profile(spec.qos.as_deref())?;
-    let forwarder =
-        upstream.map(|upstream| Forwarder::open(upstream, options.precision)).transpose()?;
-    let forwarder = forwarder.map(Arc::new);
+
+    let forwarder = match upstream {
+        Some(upstream) => Some(Arc::new(LineForwarder::open(upstream, options.precision)?)),
+        None => None,
+    };
     let stats = Arc::new(IngressStats::default());
     counts.provide({
-        let (stats, forwarder) = (stats.clone(), forwarder.clone());
-        move || report(&stats, forwarder.as_ref().map(|to| (&to.upstream, to.buffer.status())))
+        let stats = stats.clone();
+        let forwarder = forwarder.clone();
+        move || report(&stats, forwarder.as_deref().map(LineForwarder::status))
     });
-    let is_frames = |endpoint: &Endpoint| endpoint.format == Format::Frames;
-    let needs_bus = forwarder.is_none() || options.endpoints()?.iter().any(is_frames);
-    let join = || spec.join();
-    let participant = needs_bus.then(join).transpose()?;
-    let sink = forwarder.as_deref().map(|to| |line: &[u8]| upstream::push_line(&to.buffer, line));
-    let lines = sink.as_ref().map(|sink| sink as LineSink<'_>);
-    let to = Outputs { bus: participant.as_ref(), lines };
-    let (profile, stop) = (profile.as_ref(), stop.flag());
-    let ended =
-        tidewire_ingress::run_with_mqtt(to, &options, &brokers, &types, profile, stop, &stats);
+
+    // Only lines can be forwarded. Frames always go to the bus.
+    let takes_frames = |endpoint: &Endpoint| endpoint.format == Format::Frames;
+    let needs_bus = forwarder.is_none() || options.endpoints()?.iter().any(takes_frames);
+    let participant = if needs_bus { Some(spec.join()?) } else { None };
+    let line_sink = forwarder
+        .as_deref()
+        .map(|forwarder| |line: &[u8]| upstream::push_line(&forwarder.buffer, line));
+    let outputs = Outputs {
+        bus: participant.as_ref(),
+        lines: line_sink.as_ref().map(|sink| sink as LineSink<'_>),
+    };
+
+    let outcome = tidewire_ingress::run_with_mqtt(
+        outputs,
+        &options,
+        &brokers,
+        &types,
+        profile.as_ref(),
+        stop.flag(),
+        &stats,
+    );
+    // The buffer is flushed after a failure too.
     if let Some(forwarder) = forwarder {
         forwarder.close(&stats, counts)?;
     }
-    Ok(ended?)
+    Ok(outcome?)
 }
 
 /// Passes the rows of live MQTT messages to `show`, in place of running the node.
@@ -228,7 +260,9 @@ pub fn dry_run(
     counts: &Counts,
     show: &(dyn Fn(PreviewRow) + Sync),
 ) -> anyhow::Result<()> {
-    let (options, mut brokers, _) = read(spec.params.clone()).map_err(Usage)?;
+    let IngressSettings { options, mut brokers, .. } =
+        IngressSettings::parse(spec.params.clone()).map_err(params::usage)?;
+    // Parsing has moved the MQTT endpoints out of `listen`.
     if !options.listen.is_empty() {
         return Err(
             Usage("--dry-run is for MQTT: give --listen only mqtt:// endpoints".into()).into()
@@ -244,12 +278,12 @@ pub fn dry_run(
 }
 
 /// Forwards lines to a server through a disk buffer.
-struct Forwarder {
+struct LineForwarder {
     upstream: Upstream,
     buffer: Buffer,
 }
 
-impl Forwarder {
+impl LineForwarder {
     fn open(upstream: Upstream, precision: tidewire_ingress::Precision) -> anyhow::Result<Self> {
         let precision = match precision {
             tidewire_ingress::Precision::Ns => tidewire_client::Precision::Ns,
@@ -261,17 +295,22 @@ impl Forwarder {
         Ok(Self { buffer: upstream.open(&dir, precision)?, upstream })
     }
 
-    /// Flushes the buffer for a short time, and publishes the final counts.
+    fn status(&self) -> (&Upstream, Status) {
+        (&self.upstream, self.buffer.status())
+    }
+
+    /// Flushes the buffer for a short time, and reports the final counts.
     fn close(self: Arc<Self>, stats: &Arc<IngressStats>, counts: &Counts) -> anyhow::Result<()> {
         let upstream = self.upstream.clone();
-        let publish = |status: Status| {
-            let (stats, upstream) = (stats.clone(), upstream.clone());
+        let report_status = |status: Status| {
+            let stats = stats.clone();
+            let upstream = upstream.clone();
             counts.provide(move || report(&stats, Some((&upstream, status.clone()))));
         };
-        // This drops the reference to the buffer that `counts` holds.
-        publish(self.buffer.status());
+        // This drops the reference to the buffer that `counts` holds, so that it can be closed.
+        report_status(self.buffer.status());
         if let Ok(Self { buffer, .. }) = Arc::try_unwrap(self) {
-            publish(buffer.close(upstream::FLUSH_TIMEOUT)?);
+            report_status(buffer.close(upstream::FLUSH_TIMEOUT)?);
         }
         Ok(())
     }
@@ -279,10 +318,11 @@ impl Forwarder {
 
 fn report(stats: &IngressStats, upstream: Option<(&Upstream, Status)>) -> Report {
     let topics = stats.counts().into_iter().map(|(topic, count)| {
-        let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        let (written, refused) = (read(&count.written), read(&count.refused));
+        let written = count.written.load(Ordering::Relaxed);
+        let refused = count.refused.load(Ordering::Relaxed);
         (topic, TopicReport { written, refused, unread: count.unread(), ..TopicReport::default() })
     });
+
     let endpoints = stats.endpoints();
     let mut notes: Vec<_> = endpoints.iter().filter_map(note).collect();
     let mut details = json!({ "endpoints": endpoints });
@@ -295,6 +335,7 @@ fn report(stats: &IngressStats, upstream: Option<(&Upstream, Status)>) -> Report
         notes.insert(0, upstream.note(&status));
         details["server"] = upstream.details(&status);
     }
+
     Report {
         ready: stats.is_ready(),
         topics: topics.collect(),

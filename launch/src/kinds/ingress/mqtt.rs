@@ -1,14 +1,18 @@
-//! The parameters of an ingress's MQTT endpoints.
+//! The parameters and the status line of MQTT subscriptions, which `ingress` and `serve` share.
+//!
+//! An ingress names its brokers as `mqtt://` URLs among its `listen` endpoints. [`take`] separates
+//! them from the endpoints that it really listens on.
 
 use std::path::PathBuf;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use tidewire_ingress::mqtt::{BrokerReport, MqttOptions, is_url};
 
 use crate::base::{NodeSpec, output, process};
-use crate::kinds::params::{self, Declared};
+use crate::kinds::kind::ParamMap;
+use crate::kinds::params::{self, Declared, is_given};
 use crate::kinds::shared::retention::Size;
 
 const USERNAME_VARIABLE: &str = "TIDEWIRE_MQTT_USERNAME";
@@ -97,40 +101,59 @@ pub enum Version {
 }
 
 /// Removes the MQTT endpoints and their parameters from those of a node.
-pub fn take(params: &mut Value) -> Result<MqttOptions, String> {
-    let Some(all) = params.as_object_mut() else { return Ok(MqttOptions::default()) };
-    let mut urls = Vec::new();
-    if let Some(Value::Array(listen)) = all.get_mut("listen") {
-        let taken = listen.extract_if(.., |it| it.as_str().is_some_and(is_url));
-        urls.extend(taken.filter_map(|url| url.as_str().map(str::to_owned)));
+pub fn take(params: &mut Value) -> anyhow::Result<MqttOptions> {
+    let Some(params) = params.as_object_mut() else { return Ok(MqttOptions::default()) };
+    let urls = take_urls(params);
+    let mut mqtt_params = ParamMap::new();
+    for key in Mqtt::keys() {
+        if let Some((name, value)) = params.remove_entry(key.spec.name)
+            && is_given(&value)
+        {
+            mqtt_params.insert(name, value);
+        }
     }
-    let is_given = |value: &Value| !matches!(value, Value::Null | Value::Bool(false));
-    let own = Mqtt::keys().into_iter().filter_map(|key| all.remove_entry(key.spec.name));
-    let own: Map<_, _> = own.filter(|(_, value)| is_given(value)).collect();
+
     if urls.is_empty() {
-        return match own.keys().next() {
-            Some(key) => Err(format!("`{key}` is for MQTT: give `listen` an mqtt:// endpoint")),
-            None => Ok(MqttOptions::default()),
-        };
+        if let Some(key) = mqtt_params.keys().next() {
+            bail!("`{key}` is for MQTT: give `listen` an mqtt:// endpoint");
+        }
+        return Ok(MqttOptions::default());
     }
+    refuse_keys_for_lines(params)?;
+
+    let mut options: MqttOptions = params::from_json(&mqtt_params.into())?;
+    options.urls = urls;
+    // Without a broker, the following keys are for the server that receives lines.
+    options.ca_file = take_text(params, "ca_file").map(Into::into);
+    options.buffer = take_text(params, "buffer").unwrap_or_default().into();
+    if let Some(size) = take_text(params, "buffer_size") {
+        options.buffer_bytes = Size::try_from(size)?.bytes();
+    }
+    options.drop_oldest = params.remove("drop_oldest") == Some(Value::Bool(true));
+    Ok(options)
+}
+
+/// Removes the URLs of brokers from `listen`.
+fn take_urls(params: &mut ParamMap) -> Vec<String> {
+    let Some(Value::Array(listen)) = params.get_mut("listen") else { return Vec::new() };
+    let urls = listen.extract_if(.., |endpoint| endpoint.as_str().is_some_and(is_url));
+    urls.filter_map(|url| url.as_str().map(str::to_owned)).collect()
+}
+
+fn take_text(params: &mut ParamMap, key: &str) -> Option<String> {
+    params.remove(key)?.as_str().map(str::to_owned)
+}
+
+fn refuse_keys_for_lines(params: &ParamMap) -> anyhow::Result<()> {
     for (key, remedy) in [
         ("server", "record them, and forward the recording's topics with a bridge"),
         ("measurements", "leave it out, or use another ingress for the lines"),
     ] {
-        if all.get(key).is_some_and(is_given) {
-            return Err(format!("MQTT messages become rows on the bus, without `{key}`: {remedy}"));
+        if params.get(key).is_some_and(is_given) {
+            bail!("MQTT messages become rows on the bus, without `{key}`: {remedy}");
         }
     }
-    let mut options: MqttOptions = params::check(&own.into())?;
-    let mut text = |key| all.remove(key).and_then(|value| value.as_str().map(str::to_owned));
-    options.urls = urls;
-    options.ca_file = text("ca_file").map(Into::into);
-    options.buffer = text("buffer").unwrap_or_default().into();
-    if let Some(size) = text("buffer_size") {
-        options.buffer_bytes = Size::try_from(size)?.bytes();
-    }
-    options.drop_oldest = all.remove("drop_oldest") == Some(Value::Bool(true));
-    Ok(options)
+    Ok(())
 }
 
 /// Adds the user and password of the environment.
@@ -141,9 +164,9 @@ pub fn add_credentials(options: &mut MqttOptions) {
 }
 
 /// Adds the defaults that depend on the node and its environment.
-pub fn complete(options: &mut MqttOptions, spec: &NodeSpec) -> anyhow::Result<()> {
+pub fn add_defaults(options: &mut MqttOptions, spec: &NodeSpec) -> anyhow::Result<()> {
     add_credentials(options);
-    // Not in the output folder of a launch, since the next launch has another.
+    // The buffer is not in the output folder of a launch, since the next launch has another.
     if !options.urls.is_empty() && options.buffer.as_os_str().is_empty() {
         let state = process::xdg_dir("XDG_STATE_HOME", ".local/state");
         let state = state.context("there is no home folder: name one for MQTT with `buffer`")?;
@@ -155,9 +178,12 @@ pub fn complete(options: &mut MqttOptions, spec: &NodeSpec) -> anyhow::Result<()
 
 /// The status line of a broker, if anything needs attention.
 pub fn note(report: &BrokerReport) -> Option<String> {
-    let count = |name| Some(format!("{name} {}", output::count(*report.counts.get(name)?)));
     let mut parts: Vec<_> = report.problem.iter().chain(&report.warnings).cloned().collect();
-    parts.extend(SHOWN_COUNTS.into_iter().filter_map(count));
+    for name in SHOWN_COUNTS {
+        if let Some(&count) = report.counts.get(name) {
+            parts.push(format!("{name} {}", output::count(count)));
+        }
+    }
     if report.awaits_recorder {
         let bytes = output::count(report.waiting_bytes);
         parts.push(format!("{bytes} bytes wait for a recorder in {}", report.buffer));

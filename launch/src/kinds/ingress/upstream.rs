@@ -1,9 +1,12 @@
-//! Store-and-forward of line protocol to a server.
+//! Sends line protocol to a server, the "upstream", for `ingress --server` and `tidewire write`.
+//!
+//! Lines go either straight through a [`Client`], or through a [`Buffer`] on disk that keeps them
+//! while the server is unreachable ("store and forward").
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidewire_client::{
@@ -13,13 +16,19 @@ use tidewire_ingress::{Reason, Reject};
 
 use crate::base::{Usage, output};
 use crate::kinds::params::{self, Declared};
-use crate::kinds::shared::retention::Size;
+use crate::kinds::shared::retention::{Size, SizeError};
+
+/// How long a stopping node keeps sending.
+pub const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A buffer refuses a piece that is large for its size, so it is filled in at least this many.
+const MIN_PIECES_PER_BUFFER: u64 = 32;
 
 /// A server that receives line protocol, and how lines get there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Upstream {
-    /// Such as `http://plant.example:8080`.
+    /// The server's URL, such as `http://plant.example:8080`.
     pub server: String,
     #[serde(flatten)]
     pub sending: Sending,
@@ -57,60 +66,59 @@ params::declare! {
 
 impl Upstream {
     /// Removes these parameters from those of a node; `None` if they name no server.
-    pub fn take(params: &mut Value) -> Result<Option<Self>, String> {
-        let Some(all) = params.as_object_mut() else { return Ok(None) };
-        let mut own = serde_json::Map::new();
-        own.extend(all.remove_entry("server"));
-        own.extend(Sending::keys().iter().filter_map(|key| all.remove_entry(key.spec.name)));
-        let says =
-            |value: &Value| !matches!(value, Value::Null | Value::Bool(false)) && value != "";
-        own.retain(|_, value| says(value));
-        let first = own.keys().next().cloned();
-        let upstream: Self =
-            serde_json::from_value(own.into()).map_err(|error| error.to_string())?;
-        match first {
-            None => Ok(None),
-            Some(param) if upstream.server.is_empty() => {
-                Err(format!("`{param}` is for lines that go to a server: name it with `server`"))
-            }
-            Some(_) => Ok(Some(upstream)),
+    pub fn take(params: &mut Value) -> anyhow::Result<Option<Self>> {
+        let Some(params) = params.as_object_mut() else { return Ok(None) };
+        let mut given = serde_json::Map::new();
+        given.extend(params.remove_entry("server"));
+        for key in Sending::keys() {
+            given.extend(params.remove_entry(key.spec.name));
         }
+        given.retain(|_, value| params::is_given(value) && *value != "");
+
+        let Some(param) = given.keys().next().cloned() else { return Ok(None) };
+        let upstream: Self = serde_json::from_value(given.into())?;
+        if upstream.server.is_empty() {
+            bail!("`{param}` is for lines that go to a server: name it with `server`");
+        }
+        Ok(Some(upstream))
     }
 
     /// Validates the parameters without connecting.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), SizeError> {
         self.buffer_options().map(drop)
     }
 
     /// A client that retries a write for `retry_for`.
     pub fn client(&self, precision: Precision, retry_for: Duration) -> anyhow::Result<Client> {
-        let usual = ClientOptions::default();
+        let defaults = ClientOptions::default();
         let options = ClientOptions {
             server: self.server.clone(),
-            database: self.sending.db.clone().unwrap_or(usual.database),
+            database: self.sending.db.clone().unwrap_or(defaults.database),
             precision,
             stamp: self.sending.stamp,
             token_file: self.sending.token_file.clone(),
             ca_file: self.sending.ca_file.clone(),
             patience: retry_for,
-            ..usual
+            ..defaults
         };
         Client::new(options).map_err(|error| match error {
-            wrong @ tidewire_client::ClientError::Server { .. } => Usage(wrong.to_string()).into(),
+            invalid_url @ tidewire_client::ClientError::Server { .. } => {
+                Usage(invalid_url.to_string()).into()
+            }
             other => other.into(),
         })
     }
 
     /// Opens the buffer and starts to send its contents.
     pub fn open(&self, dir: &Path, precision: Precision) -> anyhow::Result<Buffer> {
-        let options = self.buffer_options().map_err(Usage)?;
+        let options = self.buffer_options().map_err(params::usage)?;
         Buffer::open(dir, self.client(precision, Duration::ZERO)?, options)
             .with_context(|| format!("cannot buffer lines for {}", self.server))
     }
 
-    /// The most bytes to append to the buffer at once. A small buffer does not accept large pieces.
+    /// The most bytes to append to the buffer at once.
     pub fn piece(&self) -> usize {
-        let max_bytes = self.buffer_options().unwrap_or_default().max_bytes / 32;
+        let max_bytes = self.buffer_options().unwrap_or_default().max_bytes / MIN_PIECES_PER_BUFFER;
         usize::try_from(max_bytes).unwrap_or(usize::MAX)
     }
 
@@ -120,15 +128,14 @@ impl Upstream {
             [("--token-file", &self.sending.token_file), ("--ca-file", &self.sending.ca_file)];
         let mut words = format!("--server {}", self.server);
         for (option, file) in files {
-            words += &file
-                .as_ref()
-                .map(|file| format!(" {option} {}", file.display()))
-                .unwrap_or_default();
+            if let Some(file) = file {
+                words += &format!(" {option} {}", file.display());
+            }
         }
         words
     }
 
-    fn buffer_options(&self) -> Result<BufferOptions, String> {
+    fn buffer_options(&self) -> Result<BufferOptions, SizeError> {
         let mut options = BufferOptions::default();
         if let Some(size) = &self.sending.buffer_size {
             options.max_bytes = Size::try_from(size.clone())?.bytes();
@@ -139,6 +146,7 @@ impl Upstream {
         Ok(options)
     }
 
+    /// The status line: what was sent, what was not, and why.
     pub fn note(&self, status: &Status) -> String {
         let mut note =
             format!("{} sent to {}", output::number(status.sent_lines, "line"), self.server);
@@ -159,13 +167,13 @@ impl Upstream {
         note
     }
 
-    /// The status as JSON.
+    /// The status as JSON, for the details of a node's report.
     pub fn details(&self, status: &Status) -> Value {
         let mut details = json!({ "server": self.server, "buffer": self.sending.buffer });
-        if let (Some(all), Ok(Value::Object(status))) =
-            (details.as_object_mut(), serde_json::to_value(status))
-        {
-            all.extend(status);
+        if let Ok(Value::Object(fields)) = serde_json::to_value(status) {
+            for (name, value) in fields {
+                details[name] = value;
+            }
         }
         details
     }
@@ -183,16 +191,17 @@ pub fn push_line(buffer: &Buffer, line: &[u8]) -> Result<(), Reject> {
     })
 }
 
-/// How long a stopping node keeps sending.
-pub const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn its_parameters_need_a_server() {
-        let take = |mut params: Value| Upstream::take(&mut params).map(|found| (found, params));
+        let take = |mut params: Value| {
+            Upstream::take(&mut params)
+                .map(|found| (found, params))
+                .map_err(|error| error.to_string())
+        };
         assert_eq!(take(json!({"listen": []})), Ok((None, json!({"listen": []}))));
         let given = json!({"listen": [], "server": "http://plant:8080", "db": null, "stamp": true});
         let server = "http://plant:8080".to_owned();

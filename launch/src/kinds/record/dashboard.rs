@@ -1,4 +1,7 @@
-//! The recorder's view of the bus, for its HTTP server.
+//! Gives the recorder's HTTP server access to the bus, which the server's crate cannot join itself.
+//!
+//! The dashboard uses it to draw the graph of nodes and topics, and to send a "review": a user's
+//! verdict on an incident, which the detector confirms by publishing the incident again.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -19,19 +22,22 @@ use crate::kinds::shared::review;
 const REVIEW_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A detector has sent its earlier incidents when none has come for this long.
-const QUIET: Duration = Duration::from_millis(100);
+const HISTORY_QUIET_TIME: Duration = Duration::from_millis(100);
 
 /// How long a request waits for the names of ROS 2 nodes. The next one has those that come later.
 const ROS_NAMES_TIMEOUT: Duration = Duration::from_millis(200);
+
+const ROS_NAMES_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub struct RecorderBus {
     pub participant: Participant,
     /// The recorder's full name.
     pub name: String,
     pub counts: Counts,
-    /// Set once it records.
+    /// The server starts before the recorder, which sets this once it records.
     pub stats: Arc<OnceLock<StatsHandle>>,
     pub incident_qos: Qos,
+    /// What is known so far about which endpoint belongs to which ROS 2 node.
     pub ros: Mutex<tidewire_ros::Graph>,
 }
 
@@ -40,29 +46,43 @@ impl RecorderBus {
         self.participant.topics().into_iter().find(|topic| topic.name == name)
     }
 
-    fn send(&self, review: &IncidentReview) -> anyhow::Result<bool> {
-        let readers = self.topic(&incident::review_topic(incident::TOPIC)).map(|it| it.readers);
-        if readers.iter().flatten().all(|reader| reader.own) {
+    /// Returns whether a detector has confirmed the review in time.
+    fn send_review(&self, review: &IncidentReview) -> anyhow::Result<bool> {
+        // The recorder's own reader of reviews confirms nothing.
+        let review_topic = self.topic(&incident::review_topic(incident::TOPIC));
+        let has_other_reader =
+            review_topic.is_some_and(|topic| topic.readers.iter().any(|reader| !reader.own));
+        if !has_other_reader {
             return Ok(false);
         }
+
+        // A new reader first gets the earlier incidents, which must not pass for a confirmation.
         let started = Instant::now();
         let incidents = self.participant.reader::<Incident>(incident::TOPIC, &self.incident_qos)?;
-        while started.elapsed() < REVIEW_TIMEOUT / 3 && incidents.recv_timeout(QUIET)?.is_some() {}
-        let left = REVIEW_TIMEOUT.saturating_sub(started.elapsed());
-        Ok(review::send(&self.participant, &incidents, review, left)?.is_some())
+        while started.elapsed() < REVIEW_TIMEOUT / 3 {
+            if incidents.recv_timeout(HISTORY_QUIET_TIME)?.is_none() {
+                break;
+            }
+        }
+
+        let time_left = REVIEW_TIMEOUT.saturating_sub(started.elapsed());
+        let confirmation = review::send(&self.participant, &incidents, review, time_left)?;
+        Ok(confirmation.is_some())
     }
 }
 
 impl Bus for RecorderBus {
     fn graph(&self) -> Graph {
-        let (started, topics) = (Instant::now(), self.participant.topics());
+        let started = Instant::now();
+        let topics = self.participant.topics();
         let mut ros = self.ros.lock();
         while ros.take(&self.participant, &topics).is_ok()
             && !ros.is_complete()
             && started.elapsed() < ROS_NAMES_TIMEOUT
         {
-            std::thread::sleep(Duration::from_millis(10));
+            std::thread::sleep(ROS_NAMES_POLL_INTERVAL);
         }
+
         let recorded = self.stats.get().map(StatsHandle::get).unwrap_or_default();
         graph::build(&self.name, &self.counts.neighbours().nodes, &topics, &ros, &recorded)
     }
@@ -79,7 +99,7 @@ impl Bus for RecorderBus {
         };
         let review =
             IncidentReview { point: point.into(), id: id.clone(), verdict, note: note.clone() };
-        self.send(&review).unwrap_or_else(|error| {
+        self.send_review(&review).unwrap_or_else(|error| {
             tracing::warn!("the review of incident {id} was not published: {error:#}");
             false
         })

@@ -1,4 +1,11 @@
-//! The graph of nodes and topics: the recorder's own site from discovery, and the others from the launcher's overview.
+//! Builds the graph of nodes and topics that a recorder's dashboard draws.
+//!
+//! It merges three sources. The launcher's overview (the "neighbours") covers all sites, but only
+//! the nodes of the launch file. Discovery covers every participant, but only at the recorder's
+//! site. The recorder's own counters say how many samples that site's topics have.
+//!
+//! Edges follow the samples: from a node to a topic, from a topic to a node, or between two
+//! bridges.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,49 +22,82 @@ use crate::kinds::bridge;
 const HIDDEN_PREFIXES: [&str; 3] = ["_tidewire/", "rq/", "rr/"];
 
 #[derive(Default)]
-struct Builder {
+struct GraphBuilder {
     nodes: BTreeMap<String, Node>,
     topics: BTreeMap<String, Topic>,
+    /// The number of samples, if it is known, by the ids of the edge's start and end.
     edges: BTreeMap<(String, String), Option<u64>>,
     mismatches: BTreeSet<Mismatch>,
 }
 
-/// `own` is the recorder's full name.
+/// `recorder_name` is the full name of the recorder that serves the dashboard.
 pub fn build(
-    own: &str,
+    recorder_name: &str,
     neighbours: &[Neighbour],
     discovered: &[TopicInfo],
     ros: &tidewire_ros::Graph,
     recorded: &CaptureStats,
 ) -> Graph {
-    let mut all = Builder::default();
-    neighbours.iter().for_each(|node| all.add_neighbour(node));
-    all.add_bridges(neighbours);
-    let site = neighbours.iter().find(|it| it.full_name() == own).map_or("", |it| &it.site);
-    let recorder = all.node(own, site);
-    all.nodes.entry(recorder.clone()).and_modify(|it| super::KIND.name.clone_into(&mut it.kind));
-    let bridges = neighbours.iter().filter(|it| it.site == site && it.kind == bridge::KIND.name);
-    let bridges: Vec<&Neighbour> = bridges.collect();
-    let name = |end: &EndpointInfo| {
-        let name = ros.node_of(&end.guid).unwrap_or(&end.participant_name);
-        match bridges[..] {
-            // A bridge's participant is named after its site, not its node.
-            [only] if tidewire_bridge::is_bridge(name) => only.full_name(),
-            _ if name.is_empty() => end.guid.to_string(),
-            _ => name.to_string(),
-        }
-    };
-    for topic in discovered.iter().filter(|it| is_shown(&it.name)) {
-        all.add_discovered(topic, site, &name);
+    let mut builder = GraphBuilder::default();
+    for node in neighbours {
+        builder.add_neighbour(node);
     }
+    builder.add_bridge_edges(neighbours);
+
+    // Without a launcher there are no neighbours, and the site has no name.
+    let recorder = neighbours.iter().find(|node| node.full_name() == recorder_name);
+    let site = recorder.map_or("", |node| &node.site);
+    let recorder_id = builder.add_participant(recorder_name, site);
+    if let Some(node) = builder.nodes.get_mut(&recorder_id) {
+        node.kind = super::KIND.name.to_owned();
+    }
+
+    let bridges = neighbours.iter().filter(|node| node.site == site && is_bridge(node)).collect();
+    let names = NodeNames { ros, bridges };
+    for topic in discovered.iter().filter(|topic| is_shown(&topic.name)) {
+        builder.add_discovered(topic, site, &names);
+        builder.add_mismatches(topic, site, &names);
+    }
+
     for stats in &recorded.topics {
         let id = topic_id(site, &stats.topic);
-        if let Some(topic) = all.topics.get_mut(&id) {
+        if let Some(topic) = builder.topics.get_mut(&id) {
             topic.samples = Some(stats.received);
-            all.edges.insert((id, recorder.clone()), Some(stats.received));
+            builder.edges.insert((id, recorder_id.clone()), Some(stats.received));
         }
     }
-    all.finish()
+    builder.finish()
+}
+
+/// Tells which node a discovered writer or reader belongs to.
+struct NodeNames<'a> {
+    ros: &'a tidewire_ros::Graph,
+    /// The bridges of the recorder's site.
+    bridges: Vec<&'a Neighbour>,
+}
+
+impl NodeNames<'_> {
+    fn owner(&self, endpoint: &EndpointInfo) -> String {
+        let name = self.ros.node_of(&endpoint.guid).unwrap_or(&endpoint.participant_name);
+        // A bridge's participant is named after its site, not its node.
+        if let [only] = self.bridges[..]
+            && tidewire_bridge::is_bridge(name)
+        {
+            return only.full_name();
+        }
+        if name.is_empty() { endpoint.guid.to_string() } else { name.to_string() }
+    }
+}
+
+fn is_bridge(node: &Neighbour) -> bool {
+    node.kind == bridge::KIND.name
+}
+
+/// Whether a node other than a bridge writes `topic` at `site`.
+fn originates_at(site: &str, topic: &str, neighbours: &[Neighbour]) -> bool {
+    neighbours
+        .iter()
+        .any(|node| node.site == site && !is_bridge(node) && node.writes.contains_key(topic))
 }
 
 fn is_shown(topic: &str) -> bool {
@@ -72,9 +112,9 @@ fn topic_id(site: &str, name: &str) -> String {
     format!("topic:{site}:{name}")
 }
 
-impl Builder {
-    /// The id of a participant or ROS 2 node, which is added unless the launcher knows it.
-    fn node(&mut self, name: &str, site: &str) -> String {
+impl GraphBuilder {
+    /// Adds a participant or ROS 2 node unless it is known already, and returns its id.
+    fn add_participant(&mut self, name: &str, site: &str) -> String {
         let id = node_id(name);
         self.nodes.entry(id.clone()).or_insert_with(|| Node {
             id: id.clone(),
@@ -86,6 +126,7 @@ impl Builder {
         id
     }
 
+    /// Returns a topic, which is added if it is new.
     fn topic(&mut self, site: &str, name: &str) -> &mut Topic {
         self.topics.entry(topic_id(site, name)).or_insert_with_key(|id| Topic {
             id: id.clone(),
@@ -98,13 +139,22 @@ impl Builder {
 
     fn add_neighbour(&mut self, node: &Neighbour) {
         let id = node_id(&node.full_name());
-        let state = match (node.up, node.ended) {
-            (true, _) => NodeState::Running,
-            (_, true) => NodeState::Exited,
-            _ => NodeState::Down,
+        let state = if node.up {
+            NodeState::Running
+        } else if node.ended {
+            NodeState::Exited
+        } else {
+            NodeState::Down
         };
-        let (name, site, kind) = (node.name.clone(), node.site.clone(), node.kind.clone());
-        self.nodes.insert(id.clone(), Node { id: id.clone(), name, site, kind, state });
+        let entry = Node {
+            id: id.clone(),
+            name: node.name.clone(),
+            site: node.site.clone(),
+            kind: node.kind.clone(),
+            state,
+        };
+        self.nodes.insert(id.clone(), entry);
+
         for (name, written) in node.writes.iter().filter(|(name, _)| is_shown(name)) {
             let topic = self.topic(&node.site, name);
             *topic.samples.get_or_insert(0) += written;
@@ -116,56 +166,71 @@ impl Builder {
         }
     }
 
-    /// A bridge counts what it writes. That has come from the bridges of the sites where other nodes write the topic.
-    fn add_bridges(&mut self, all: &[Neighbour]) {
-        let (bridges, others): (Vec<&Neighbour>, Vec<&Neighbour>) =
-            all.iter().partition(|node| node.kind == bridge::KIND.name);
-        for to in &bridges {
-            for (topic, written) in to.writes.iter().filter(|(name, _)| is_shown(name)) {
-                let is_source = |from: &&&Neighbour| {
-                    let writes =
-                        |it: &&Neighbour| it.site == from.site && it.writes.contains_key(topic);
-                    from.site != to.site && others.iter().any(writes)
-                };
-                let sources: Vec<_> = bridges.iter().filter(is_source).collect();
-                // The share of each of several sources is not known.
-                let samples = (sources.len() == 1).then_some(*written);
-                for from in sources {
-                    let id = node_id(&from.full_name());
-                    self.edges.insert((topic_id(&from.site, topic), id.clone()), samples);
-                    let sum = self.edges.entry((id, node_id(&to.full_name()))).or_insert(Some(0));
-                    *sum = sum.zip(samples).map(|(sum, more)| sum + more);
+    /// Infers the edges between sites. A bridge counts only what it writes. That has come from the
+    /// bridges of the sites where other nodes write the topic.
+    fn add_bridge_edges(&mut self, neighbours: &[Neighbour]) {
+        let bridges: Vec<&Neighbour> = neighbours.iter().filter(|node| is_bridge(node)).collect();
+        for receiver in &bridges {
+            for (topic, written) in receiver.writes.iter().filter(|(name, _)| is_shown(name)) {
+                let senders: Vec<_> = bridges
+                    .iter()
+                    .filter(|bridge| bridge.site != receiver.site)
+                    .filter(|bridge| originates_at(&bridge.site, topic, neighbours))
+                    .collect();
+                // The share of each of several senders is not known.
+                let samples = (senders.len() == 1).then_some(*written);
+                for sender in senders {
+                    self.add_bridged_topic(sender, receiver, topic, samples);
                 }
             }
         }
     }
 
-    fn add_discovered(
+    fn add_bridged_topic(
         &mut self,
-        info: &TopicInfo,
-        site: &str,
-        name: &dyn Fn(&EndpointInfo) -> String,
+        sender: &Neighbour,
+        receiver: &Neighbour,
+        topic: &str,
+        samples: Option<u64>,
     ) {
+        let sender_id = node_id(&sender.full_name());
+        let receiver_id = node_id(&receiver.full_name());
+        self.edges.insert((topic_id(&sender.site, topic), sender_id.clone()), samples);
+
+        // One edge carries all topics. Its count is unknown if that of any topic is.
+        let total = self.edges.entry((sender_id, receiver_id)).or_insert(Some(0));
+        *total = total.zip(samples).map(|(total, more)| total + more);
+    }
+
+    /// Adds a topic with its writers and readers. Known edges keep their counts.
+    fn add_discovered(&mut self, info: &TopicInfo, site: &str, names: &NodeNames<'_>) {
         let topic = self.topic(site, &info.name);
         topic.type_name = ros_type(&info.type_name).unwrap_or_else(|| info.type_name.clone());
         let topic = topic.id.clone();
         for writer in &info.writers {
-            let node = self.node(&name(writer), site);
+            let node = self.add_participant(&names.owner(writer), site);
             self.edges.entry((node, topic.clone())).or_default();
         }
         for reader in &info.readers {
-            let node = self.node(&name(reader), site);
+            let node = self.add_participant(&names.owner(reader), site);
             self.edges.entry((topic.clone(), node)).or_default();
         }
+    }
+
+    /// Adds the reasons why a node that reads a topic does not match one of its writers.
+    fn add_mismatches(&mut self, info: &TopicInfo, site: &str, names: &NodeNames<'_>) {
+        let topic = topic_id(site, &info.name);
         // Recorders and bridges have a reader for each kind of writer, and one match is enough.
         let pairs = why::pairs(info);
-        let ends = |pair: &why::Pair<'_>| (pair.writer.guid, name(pair.reader));
-        let matched: BTreeSet<_> = pairs.iter().filter(|it| it.matches()).map(ends).collect();
-        for pair in pairs.iter().filter(|pair| !matched.contains(&ends(pair))) {
+        let writer_and_node = |pair: &why::Pair<'_>| (pair.writer.guid, names.owner(pair.reader));
+        let matched: BTreeSet<_> =
+            pairs.iter().filter(|pair| pair.matches()).map(writer_and_node).collect();
+
+        for pair in pairs.iter().filter(|pair| !matched.contains(&writer_and_node(pair))) {
             self.mismatches.extend(pair.reasons.iter().map(|reason| Mismatch {
                 topic: topic.clone(),
-                writer: node_id(&name(pair.writer)),
-                reader: node_id(&name(pair.reader)),
+                writer: node_id(&names.owner(pair.writer)),
+                reader: node_id(&names.owner(pair.reader)),
                 policy: match reason {
                     Reason::Type { .. } => "type".to_owned(),
                     Reason::Key { .. } => "key".to_owned(),
@@ -178,13 +243,22 @@ impl Builder {
 
     fn finish(self) -> Graph {
         let Self { nodes, topics, edges, mismatches } = self;
-        let mut writers: BTreeMap<String, usize> = BTreeMap::new();
-        edges.keys().for_each(|(_, to)| *writers.entry(to.clone()).or_default() += 1);
-        let edges = edges.into_iter().map(|((from, to), samples)| {
+        let mut incoming: BTreeMap<String, usize> = BTreeMap::new();
+        for (_, to) in edges.keys() {
+            *incoming.entry(to.clone()).or_default() += 1;
+        }
+
+        let edges = edges.into_iter().map(|((from, to), mut samples)| {
             // The only writer of a topic has written all its samples.
-            let of_topic = topics.get(&to).filter(|_| writers[&to] == 1).and_then(|it| it.samples);
-            Edge { from, to, samples: samples.or(of_topic) }
+            if samples.is_none()
+                && incoming[&to] == 1
+                && let Some(topic) = topics.get(&to)
+            {
+                samples = topic.samples;
+            }
+            Edge { from, to, samples }
         });
+
         Graph {
             edges: edges.collect(),
             nodes: nodes.into_values().collect(),
@@ -207,17 +281,20 @@ mod tests {
             writes: writes.iter().map(|(topic, count)| ((*topic).to_owned(), *count)).collect(),
             ..Neighbour::default()
         };
-        let all = [
+        let neighbours = [
             node("plant", "pump", &[("flow", 9), ("heat", 5), ("local", 1)]),
             node("plant", "bridge", &[]),
             node("office", "bridge", &[("flow", 8), ("heat", 4)]),
             node("office", "record", &[]),
         ];
-        let graph = build("office/record", &all, &[], &Default::default(), &Default::default());
-        let of_bridge =
-            graph.edges.iter().filter(|it| [&it.from, &it.to].contains(&&node_id("plant/bridge")));
+        let graph =
+            build("office/record", &neighbours, &[], &Default::default(), &Default::default());
+        let of_bridge = graph
+            .edges
+            .iter()
+            .filter(|edge| [&edge.from, &edge.to].contains(&&node_id("plant/bridge")));
         assert_eq!(
-            of_bridge.map(|it| (&*it.from, &*it.to, it.samples)).collect::<Vec<_>>(),
+            of_bridge.map(|edge| (&*edge.from, &*edge.to, edge.samples)).collect::<Vec<_>>(),
             [
                 ("node:plant/bridge", "node:office/bridge", Some(12)),
                 ("topic:plant:flow", "node:plant/bridge", Some(8)),

@@ -1,13 +1,19 @@
-//! The `record` kind: records topics of the bus.
+//! The `record` kind: records topics of the bus, and may serve the recording over HTTP.
+//!
+//! `tidewire_capture` moves the samples into the store. This file starts and stops the parts around
+//! it in the right order: the [`database`], the participant, the HTTP server and the recorder. A
+//! member of a cluster sometimes has to reopen its recording, and then does all of that again.
+//!
+//! "Snapshots" here are those of [`snapshot`] mode, not those of Raft.
 
 mod dashboard;
 mod graph;
+mod report;
 mod services;
 pub mod snapshot;
 
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -20,20 +26,20 @@ use tidewire_capture::{
 use tidewire_cluster::Cluster;
 use tidewire_detect::incident;
 use tidewire_graph::{Class, TopicHint};
-use tidewire_server::{Metric, MetricSource};
+use tidewire_qos::Profile;
 use tidewire_store::store::disk_bytes;
 
 use self::dashboard::RecorderBus;
+use self::report::RecorderReporter;
 use self::services::RecorderServices;
-use self::snapshot::Snapshots;
-use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
+use self::snapshot::{SnapshotSignal, Snapshots};
+use super::kind::{Kind, KindHooks, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
-use super::shared::cluster::{self, ClusterParams};
-use super::shared::database::{self, Config, Database};
-use super::shared::http::{self, Access, Http, HttpServer};
-use super::shared::retention::{Policy, RetentionParams};
-use crate::base::control::SOCKET_ENV;
-use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, neighbour};
+use super::shared::cluster::ClusterParams;
+use super::shared::database::{self, AfterClose, Database, DatabaseConfig};
+use super::shared::http::{Access, HttpAddress, HttpServer};
+use super::shared::retention::{RetentionParams, StoragePolicy};
+use crate::base::{Counts, NodeSpec, Stop, bus};
 
 pub static KIND: Kind = Kind {
     name: "record",
@@ -43,16 +49,20 @@ pub static KIND: Kind = Kind {
     takes_types: true,
     check,
     run,
-    stop_phase: Phase::Recorder,
-    resources: Profile {
+    stop_phase: StopPhase::Recorder,
+    resources: ResourceProfile {
         min_memory: 128 << 20,
         tunes_waiting: true,
-        ..Profile::new(Class::Record, UrgentThread::Named("tidewire-record"))
+        ..ResourceProfile::new(Class::Record, UrgentThread::Named("tidewire-record"))
     },
     placement: Placement::Local,
     reads: &[TopicHint::ParamOr("topics", "*")],
     writes: &[],
-    hooks: Hooks { check_files: database::check_files, role: Role::RecordsTopics, ..Hooks::NONE },
+    hooks: KindHooks {
+        check_files: database::check_files,
+        role: NodeRole::RecordsTopics,
+        ..KindHooks::NONE
+    },
 };
 
 params::declare! {
@@ -96,7 +106,7 @@ params::declare! {
         pub durable_depth: Option<u32> => optional(Int),
         /// Also serve writes and queries over HTTP at this address: 127.0.0.1:8080
         #[arg(long, value_name = "ADDRESS")]
-        pub http: Option<Http> => optional(Text),
+        pub http: Option<HttpAddress> => optional(Text),
         /// Validate and correct rows with the rules in this file
         #[arg(long, value_name = "FILE")]
         pub rules: Option<PathBuf> => optional(InputFile),
@@ -127,281 +137,215 @@ params::declare! {
     }
 }
 
-fn check(params: &Value) -> Result<(), String> {
-    let params: Params = params::check(params)?;
-    params.check()?;
+fn check(params: &Value) -> anyhow::Result<()> {
+    let params: Params = params::from_json(params)?;
+    params.check_values()?;
     params.check_combination()
 }
 
 impl Params {
-    fn check(&self) -> Result<Policy, String> {
+    /// Checks each parameter by itself, and returns the policy that it has parsed on the way.
+    fn check_values(&self) -> anyhow::Result<StoragePolicy> {
         self.replication.check()?;
-        self.snapshots.options()?;
+        self.snapshots.options().map_err(anyhow::Error::msg)?;
+        // These options take several values, so they swallow a topic that follows them.
         let mut types = self.topic_types.iter().chain(&self.exclude_topic_types);
         if let Some(topic) = types.find(|name| name.starts_with('/')) {
-            return Err(format!("`{topic}` is a topic, not a type: name topics before the types"));
+            bail!("`{topic}` is a topic, not a type: name topics before the types");
         }
-        self.retention.parse().map_err(|(_, what)| what)
+        Ok(self.retention.parse()?)
     }
 
-    fn check_combination(&self) -> Result<(), String> {
+    fn check_combination(&self) -> anyhow::Result<()> {
         if self.access.alerts.is_some() && self.http.is_none() {
-            return Err("the HTTP server evaluates `alerts`: give `http` an address, such as 127.0.0.1:8080".to_owned());
+            bail!(
+                "the HTTP server evaluates `alerts`: give `http` an address, such as 127.0.0.1:8080"
+            );
         }
-        let takes_snapshots = self.snapshots.options()?.is_some();
-        let wrong = match (self.replication.is_alone(), self.durable, takes_snapshots) {
-            (false, true, _) => {
+        let is_clustered = !self.replication.is_alone();
+        if is_clustered && self.durable {
+            bail!(
                 "the recorders of a cluster cannot serve late readers: run `tidewire record --durable` beside them, with another folder"
-            }
-            (false, _, true) => {
+            );
+        }
+        if is_clustered && self.snapshots.are_enabled() {
+            bail!(
                 "the recorders of a cluster cannot buffer samples for snapshots: take snapshots with another recorder"
-            }
-            (_, true, true) => {
+            );
+        }
+        if self.durable && self.snapshots.are_enabled() {
+            bail!(
                 "a durability service must write every sample: take snapshots with another recorder"
-            }
-            _ => return Ok(()),
-        };
-        Err(wrong.to_owned())
+            );
+        }
+        Ok(())
+    }
+
+    fn database_config(&self, policy: StoragePolicy) -> DatabaseConfig<'_> {
+        DatabaseConfig {
+            dir: &self.dir,
+            http: self.http.map(|address| (address, self.access.clone())),
+            rules: self.rules.as_ref(),
+            events: self.events.clone(),
+            policy,
+            replication: self.replication.clone(),
+            commit_ms: self.commit_ms,
+            records_topics: true,
+        }
+    }
+
+    fn capture_options(&self) -> anyhow::Result<CaptureOptions> {
+        Ok(CaptureOptions {
+            topics: self.topics.clone(),
+            exclude: self.exclude.clone(),
+            snapshot: self.snapshots.options().map_err(anyhow::Error::msg)?,
+            filters: parse_each(&self.filters)?,
+            max_hz: parse_each(&self.max_hz)?,
+            use_sim_time: self.use_sim_time,
+            durable: self.durable.then_some(DurableOptions { depth: self.durable_depth }),
+        })
+    }
+
+    fn start_options(&self, profile: Option<Profile>, counts: &Counts) -> StartOptions {
+        let mut options = StartOptions::default();
+        options.profile = profile;
+        options.never_block.clone_from(&self.never_block);
+        options.topic_types.clone_from(&self.topic_types);
+        options.exclude_topic_types.clone_from(&self.exclude_topic_types);
+        options.pause = counts.pause().clone();
+        options.snapshot_after = self.snapshots.after();
+        options
+    }
+
+    fn drain_timeout(&self) -> Duration {
+        self.drain_ms.map_or(DRAIN_TIMEOUT, Duration::from_millis)
     }
 }
 
-fn parse_all<T: FromStr<Err = String>>(texts: &[String]) -> Result<Vec<T>, String> {
-    texts.iter().map(|text| text.parse()).collect()
+fn parse_each<T: FromStr<Err = String>>(texts: &[String]) -> anyhow::Result<Vec<T>> {
+    texts.iter().map(|text| text.parse().map_err(anyhow::Error::msg)).collect()
 }
 
-/// How long a stopping recorder waits for samples in flight from sources that have ended. It is well below the default `stop_timeout`,
-/// since other programs may keep writing.
+/// How long a stopping recorder waits for samples in flight from sources that have ended. It is
+/// well below the default `stop_timeout`, since other programs may keep writing.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// No sample is in flight for an hour: a larger value is not a latency.
-const MAX_LATENCY_NS: i64 = 3_600_000_000_000;
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let params: Params = params::parse(spec)?;
-    while record(spec, params.clone(), stop, counts)? {}
-    Ok(())
+    loop {
+        if record(spec, &params, stop, counts)? == AfterClose::Exit {
+            return Ok(());
+        }
+    }
 }
 
-/// Returns whether to restart: another member has sent a snapshot or new settings, or the cluster has declared this recorder dead.
-fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyhow::Result<bool> {
-    let policy = params::validated(spec, params.check())?;
-
+/// Opens the recording, records until there is a reason to stop, and closes it.
+///
+/// The parts are locals of this one function, so that an error drops them in the reverse order of
+/// their start.
+fn record(
+    spec: &NodeSpec,
+    params: &Params,
+    stop: &Stop,
+    counts: &Counts,
+) -> anyhow::Result<AfterClose> {
+    // All parameters are checked before the folder is created.
+    let policy = params::validated(spec, params.check_values())?;
     let types = bus::registry(&spec.types)?;
     let profile = bus::profile(spec.qos.as_deref())?;
-    params.check_combination().map_err(anyhow::Error::msg)?;
+    params.check_combination()?;
+    let capture = params::validated(spec, params.capture_options())?;
 
-    let snapshot = params::validated(spec, params.snapshots.options())?;
-    let filters = params::validated(spec, parse_all(&params.filters))?;
-    let max_hz = params::validated(spec, parse_all(&params.max_hz))?;
-    let config = Config {
-        dir: &params.dir,
-        http: params.http.map(|http| (http, params.access)),
-        rules: params.rules.as_ref(),
-        events: params.events.clone(),
-        policy,
-        replication: params.replication,
-        commit_ms: params.commit_ms,
-        records_topics: true,
-    };
-    let Database { listener, settings, store, cluster, background } = database::open(spec, config)?;
-    let rules = settings.rules.clone();
-    let known: Arc<OnceLock<StatsHandle>> = Arc::default();
-    let figures = {
-        let (known, counts, rules) = (known.clone(), counts.clone(), rules.clone());
-        MetricSource::new(move || {
-            let mut all = known.get().map(|stats| figures(&stats.get())).unwrap_or_default();
-            all.extend(neighbour::figures(&counts.neighbours()));
-            all.extend(rules.figures());
-            all.push(queued_bytes());
-            all
-        })
-    };
+    let Database { listener, settings, store, cluster, background } =
+        database::open(spec, params.database_config(policy))?;
     // Sequence numbers differ between transports, and all members must see the same ones.
     let join = if cluster.is_some() { bus::join_dds } else { bus::join };
     let participant = join(spec.domain, &spec.name, &spec.network, spec.qos.as_deref())?;
-    let listener = listener.map(|listener| {
-        listener.on_bus(
-            &participant,
-            RecorderBus {
+
+    // The server starts before the recorder, whose counters it finds here later.
+    let recorder_stats: Arc<OnceLock<StatsHandle>> = Arc::default();
+    let server = match listener {
+        Some(listener) => {
+            let bus = RecorderBus {
                 participant: participant.clone(),
                 name: spec.name.clone(),
                 counts: counts.clone(),
-                stats: known.clone(),
+                stats: recorder_stats.clone(),
                 incident_qos: incident::qos(profile.as_ref(), incident::TOPIC),
                 ros: Default::default(),
-            },
-        )
-    });
-    let server = listener.map(|listener| listener.open(&store, figures)).transpose()?;
-    let http = server.as_ref().map_or(Value::Null, HttpServer::details);
-    let capture = CaptureOptions {
-        topics: params.topics,
-        exclude: params.exclude,
-        filters,
-        max_hz,
-        use_sim_time: params.use_sim_time,
-        durable: params.durable.then_some(DurableOptions { depth: params.durable_depth }),
-        snapshot,
+            };
+            let metrics = report::metric_source(&recorder_stats, counts, &settings.rules);
+            Some(listener.on_bus(&participant, bus).serve(&store, metrics)?)
+        }
+        None => None,
     };
-    let wanted = Arc::new(AtomicBool::new(false));
+
     let takes_snapshots = capture.snapshot.is_some();
+    let snapshot_signal = SnapshotSignal::default();
     if takes_snapshots {
-        signal_hook::flag::register(signal_hook::consts::SIGUSR1, wanted.clone())?;
+        snapshot_signal.listen()?;
     }
-    let mut start_options = StartOptions::default();
-    start_options.profile = profile;
-    start_options.never_block = params.never_block;
-    start_options.topic_types = params.topic_types;
-    start_options.exclude_topic_types = params.exclude_topic_types;
-    start_options.pause = counts.pause().clone();
-    start_options.snapshot_after = params.snapshots.after();
+    let start_options = params.start_options(profile, counts);
     let recorder =
         Recorder::start_with_options(&participant, store.clone(), capture, types, start_options)?;
-    let offer = || RecorderServices::offer(&participant, takes_snapshots);
-    let mut services = params.offers_services.then(offer).transpose()?;
-    let handle = recorder.handle();
-    let _ = known.set(recorder.handle());
-    drop(known);
-    let view = cluster.as_ref().map(Cluster::view);
-    let prefix = tidewire_bus::Guid::prefix_text(&participant.guid_prefix());
-    // Sources on other hosts identify the recorder by this prefix.
-    let prefix = std::env::var_os(SOCKET_ENV).map(|_| prefix);
-    let pause_counts = recorder.handle();
-    let details = move || {
-        let mut details = http.clone();
-        prefix.iter().for_each(|prefix| details["prefix"] = prefix.as_str().into());
-        let rules = rules.details();
-        if !rules.is_null() {
-            details["rules"] = rules;
-        }
-        let skipped = pause_counts.skipped();
-        if !skipped.is_empty() {
-            details["skipped"] = serde_json::json!(skipped);
-        }
-        if let Some(view) = &view {
-            details["cluster"] = cluster::describe(view).into();
-        }
-        details
+    let mut services = if params.offers_services {
+        Some(RecorderServices::offer(&participant, takes_snapshots)?)
+    } else {
+        None
     };
-    counts.provide({
-        let details = details.clone();
-        move || report(&handle.get(), details())
-    });
-    let is_new = |cluster: &Cluster| cluster.is_replaced() || cluster.is_declared_dead();
-    let is_new = || cluster.as_ref().is_some_and(is_new) || settings.are_outdated();
-    let failure = || cluster.as_ref().and_then(Cluster::failure);
+    recorder_stats.get_or_init(|| recorder.handle());
+
+    let reporter = RecorderReporter {
+        recorder: recorder.handle(),
+        http: server.as_ref().map_or(Value::Null, HttpServer::details),
+        guid_prefix: report::guid_prefix_for_launcher(&participant),
+        rules: settings.rules.clone(),
+        cluster: cluster.as_ref().map(Cluster::view),
+    };
+    reporter.provide_live(counts);
+
+    let must_reopen = || cluster.as_ref().is_some_and(must_rejoin) || settings.are_outdated();
+    let cluster_failure = || cluster.as_ref().and_then(Cluster::failure);
     stop.wait_or(|| {
         counts.pace(&store);
         if let Some(services) = &mut services {
             services.answer(&recorder, counts.pause());
         }
-        if wanted.swap(false, Ordering::AcqRel) {
-            recorder.snapshot();
-        }
-        recorder.has_ended() || is_new() || failure().is_some()
+        snapshot_signal.pass_on(&recorder);
+        recorder.has_ended() || must_reopen() || cluster_failure().is_some()
     });
     // A snapshot may have been requested just before the end.
-    if wanted.swap(false, Ordering::AcqRel) {
-        recorder.snapshot();
-    }
-    let failure = failure();
-    let again = is_new() && !stop.is_set();
+    snapshot_signal.pass_on(&recorder);
+    let failure = cluster_failure();
+    let will_reopen = must_reopen() && !stop.is_set();
+
+    // Whatever writes to the store ends before the cluster does, and the store ends last.
     if let Some(server) = server {
         server.inner.stop();
     }
-    let drain = if again {
-        Duration::ZERO
-    } else {
-        params.drain_ms.map_or(DRAIN_TIMEOUT, Duration::from_millis)
-    };
-    let stats = recorder.stop(drain)?;
+    let drain_timeout = if will_reopen { Duration::ZERO } else { params.drain_timeout() };
+    let stats = recorder.stop(drain_timeout)?;
     drop(services);
     drop(background);
     drop(cluster);
+    reporter.provide_fixed(counts, stats.clone());
+
     let dir = store.dir().to_owned();
-    let last = stats.clone();
-    counts.provide({
-        let details = details.clone();
-        move || report(&last, details())
-    });
-    if again {
+    if will_reopen {
         database::wait_until_unshared(&store, stop);
     }
-    http::close(store)?;
-    // Without the journal, which is empty by now.
-    let stats = CaptureStats { bytes_on_disk: disk_bytes(&dir), ..stats };
-    counts.provide(move || report(&stats, details()));
+    database::close(store)?;
+    // The size is measured again, since the journal is empty by now.
+    reporter.provide_fixed(counts, CaptureStats { bytes_on_disk: disk_bytes(&dir), ..stats });
+
     if let Some(why) = failure {
         bail!("{}: {why}", dir.display());
     }
-    Ok(again && !stop.is_set())
+    Ok(if will_reopen && !stop.is_set() { AfterClose::Reopen } else { AfterClose::Exit })
 }
 
-fn queued_bytes() -> Metric {
-    Metric {
-        name: "queued_bytes",
-        help: "Memory that holds samples on their way to the disk",
-        labels: Vec::new(),
-        value: tidewire_memory::used() as f64,
-    }
-}
-
-/// The recorder's metrics for `/metrics`.
-fn figures(stats: &CaptureStats) -> Vec<Metric> {
-    let label = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-    let latency = stats.topics.iter().flat_map(|t| {
-        let of = |quantile: &str, ns: Option<i64>| {
-            ns.filter(|ns| *ns < MAX_LATENCY_NS).map(|ns| Metric {
-                name: "topic_latency_seconds",
-                help: "Time from writing a sample to its reception",
-                labels: vec![label("topic", &t.topic), label("quantile", quantile)],
-                value: ns as f64 / 1e9,
-            })
-        };
-        [of("0.5", t.latency.p50_ns), of("0.99", t.latency.p99_ns)].into_iter().flatten()
-    });
-    let topics = stats.topics.iter().flat_map(|t| {
-        let labels = vec![label("topic", &t.topic)];
-        [
-            ("topic_received_total", "Samples received from the bus", t.received as f64),
-            ("topic_lost_total", "Samples lost on the bus", t.lost as f64),
-            (
-                "topic_lag_seconds",
-                "Age of the oldest sample that is not on disk",
-                t.lag_ns as f64 / 1e9,
-            ),
-        ]
-        .map(|(name, help, value)| Metric { name, help, labels: labels.clone(), value })
-    });
-    topics.chain(latency).collect()
-}
-
-fn report(stats: &CaptureStats, mut details: Value) -> Report {
-    if let Some(snapshot) = stats.snapshot {
-        details["snapshot"] = serde_json::json!(snapshot);
-    }
-    let topics = stats.topics.iter().map(|t| {
-        // Samples that carry another time than that of their writing have no latency.
-        let us = |ns: Option<i64>| ns.filter(|ns| *ns < MAX_LATENCY_NS).map(|ns| ns as f64 / 1e3);
-        let count = TopicReport {
-            received: t.received,
-            lost: t.lost,
-            filtered: t.filtered,
-            refused: t.rejected,
-            recorded: t.acknowledged,
-            bytes: t.bytes,
-            latency_us: us(t.latency.p50_ns).zip(us(t.latency.p99_ns)).map(|(a, b)| [a, b]),
-            ..TopicReport::default()
-        };
-        (t.topic.clone(), count)
-    });
-    let lag_ns = stats.topics.iter().map(|t| t.lag_ns).max().unwrap_or(0);
-    Report {
-        ready: true,
-        topics: topics.collect(),
-        lag_ms: lag_ns as f64 / 1e6,
-        bytes_on_disk: stats.bytes_on_disk,
-        note: stats.refusing.clone().or_else(|| stats.problems.last().cloned()).unwrap_or_default(),
-        details,
-    }
+/// Whether another member has sent files that replace this recording, or has declared this recorder
+/// dead.
+fn must_rejoin(cluster: &Cluster) -> bool {
+    cluster.is_replaced() || cluster.is_declared_dead()
 }

@@ -6,6 +6,7 @@ use tidewire_ros::Node;
 use tidewire_ros::rosbag2::{Reply, Request, Services};
 
 pub struct RecorderServices {
+    /// The recorder appears in the ROS 2 graph until this is dropped.
     _node: Node,
     services: Services,
 }
@@ -36,7 +37,7 @@ fn execute(request: Request, recorder: &Recorder, pause: &PauseSwitch) -> Reply 
             recorder.snapshot();
             return Reply::Bool(true);
         }
-        // The others are the player's.
+        // Only a player offers the other services.
         _ => {}
     }
     Reply::Empty

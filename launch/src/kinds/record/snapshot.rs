@@ -1,11 +1,13 @@
 //! Snapshot mode: the recorder buffers the latest samples in memory and writes them on a trigger.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-use tidewire_capture::SnapshotOptions;
+use tidewire_capture::{Recorder, SnapshotOptions};
 
 use crate::base::time;
 use crate::kinds::params;
@@ -35,18 +37,27 @@ params::declare! {
 }
 
 impl Snapshots {
-    /// `None` outside snapshot mode. Fails if `max_cache_size` is not a size.
+    /// Any of these parameters turns snapshot mode on.
+    pub fn are_enabled(&self) -> bool {
+        self.snapshot_duration.is_some()
+            || self.max_cache_size.is_some()
+            || !self.snapshot_on.is_empty()
+            || self.snapshot_after.is_some()
+    }
+
+    /// Returns `None` outside snapshot mode. Fails if `max_cache_size` is not a size.
     pub fn options(&self) -> Result<Option<SnapshotOptions>, String> {
-        let Self { snapshot_duration, max_cache_size, snapshot_on, snapshot_after } = self;
-        let has_limit = snapshot_duration.is_some() || max_cache_size.is_some();
-        if !has_limit && snapshot_on.is_empty() && snapshot_after.is_none() {
+        if !self.are_enabled() {
             return Ok(None);
         }
-        let size = max_cache_size.clone().map(Size::try_from).transpose()?;
+        let max_bytes = match self.max_cache_size.clone() {
+            Some(text) => Size::try_from(text).map_err(|error| error.to_string())?.bytes(),
+            None => SnapshotOptions::default().max_bytes,
+        };
         Ok(Some(SnapshotOptions {
-            duration: snapshot_duration.map(duration),
-            max_bytes: size.map_or(SnapshotOptions::default().max_bytes, Size::bytes),
-            on: snapshot_on.clone(),
+            duration: self.snapshot_duration.map(duration),
+            max_bytes,
+            on: self.snapshot_on.clone(),
         }))
     }
 
@@ -56,16 +67,34 @@ impl Snapshots {
     }
 }
 
+/// Carries SIGUSR1 from its handler to the recorder.
+#[derive(Default)]
+pub struct SnapshotSignal {
+    is_pending: Arc<AtomicBool>,
+}
+
+impl SnapshotSignal {
+    pub fn listen(&self) -> std::io::Result<()> {
+        signal_hook::flag::register(signal_hook::consts::SIGUSR1, self.is_pending.clone())?;
+        Ok(())
+    }
+
+    /// Triggers a snapshot if the signal has arrived since the last call.
+    pub fn pass_on(&self, recorder: &Recorder) {
+        if self.is_pending.swap(false, Ordering::AcqRel) {
+            recorder.snapshot();
+        }
+    }
+}
+
 fn duration(seconds: f64) -> Duration {
     Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
 }
 
-/// Seconds, or a string such as `30s`.
+/// Deserialises a number of seconds, or a string such as `30s`.
 fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<Option<f64>, D::Error> {
-    let text = match Value::deserialize(from)? {
-        Value::Null => return Ok(None),
-        Value::String(text) => text,
-        other => other.to_string(),
-    };
-    time::seconds(&text).map(Some).map_err(D::Error::custom)
+    match Value::deserialize(from)? {
+        Value::Null => Ok(None),
+        value => time::seconds(&params::text_of(&value)).map(Some).map_err(D::Error::custom),
+    }
 }

@@ -1,17 +1,22 @@
 //! The server's own subscriptions to MQTT brokers.
+//!
+//! They use the MQTT client of the ingress, but write its rows straight into the server's store,
+//! since a server does not join the bus.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use anyhow::bail;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use tidewire_idl::{Sample, SampleInfo};
 use tidewire_ingress::mqtt::{MqttOptions, RowStore, StoredRow, run_into_store};
 use tidewire_ingress::{IngressError, IngressOptions, IngressStats, Reason, Reject};
 use tidewire_server::Metric;
 use tidewire_store::{Store, TableName};
 
+use crate::base::neighbour::label;
 use crate::base::{Report, Stop};
 use crate::kinds::ingress::mqtt::{self, Mqtt};
 use crate::kinds::ingress::{frame_size, note};
@@ -41,6 +46,7 @@ params::declare! {
     }
 }
 
+/// The subscription to all brokers of a server. Clones share their counters.
 #[derive(Clone)]
 pub struct Subscription {
     mqtt: MqttOptions,
@@ -54,32 +60,33 @@ impl Subscription {
         brokers: &BrokerParams,
         settings: &Mqtt,
         dir: &Path,
-    ) -> Result<Option<Self>, String> {
-        let settings = settings.to_params().map_err(|usage| usage.0)?;
+    ) -> anyhow::Result<Option<Self>> {
+        let settings = settings.to_params()?;
         if brokers.mqtt.is_empty() {
-            let own = brokers.to_params().map_err(|usage| usage.0)?;
-            let mut all = [&own, &settings].into_iter().filter_map(|it| it.as_object()).flatten();
-            return match all.find(|(_, value)| value.as_bool() != Some(false)) {
-                Some((key, _)) => Err(format!("`{key}` is for MQTT: name a broker with `mqtt`")),
-                None => Ok(None),
-            };
+            refuse_without_broker(&brokers.to_params()?)?;
+            refuse_without_broker(&settings)?;
+            return Ok(None);
         }
+
         let mut mqtt = MqttOptions {
             urls: brokers.mqtt.clone(),
             ca_file: brokers.ca_file.clone(),
             buffer: dir.join(BUFFER_FOLDER),
-            ..params::check(&settings)?
+            ..params::from_json(&settings)?
         };
         mqtt::add_credentials(&mut mqtt);
-        // The point stays an ingress's, so that a recording continues its series when the server takes over.
+
+        // The default collection point stays that of an ingress, so that a recording continues its
+        // series when the server takes over.
         let mut options = IngressOptions::default();
         options.max_frame = brokers.max_frame.unwrap_or(options.max_frame);
         options.max_topics = brokers.max_topics.unwrap_or(options.max_topics);
         mqtt.check(&options).map_err(|error| match error {
+            // An ingress takes the URLs in `listen`, and a server in `mqtt`.
             IngressError::Option { option: "listen", value, remedy } => {
-                IngressError::Option { option: "mqtt", value, remedy }.to_string()
+                IngressError::Option { option: "mqtt", value, remedy }
             }
-            other => other.to_string(),
+            other => other,
         })?;
         Ok(Some(Self { mqtt, options, stats: Arc::default() }))
     }
@@ -91,24 +98,26 @@ impl Subscription {
         stop: &Stop,
         mut is_done: impl FnMut() -> bool,
     ) -> Result<(), IngressError> {
-        let own_stop = Stop::default();
+        // The subscription also ends when the server reopens its recording, which must not stop the
+        // node.
+        let subscription_stop = Stop::default();
         std::thread::scope(|scope| {
             let thread = scope.spawn(|| {
                 run_into_store(
                     &self.mqtt,
                     &self.options,
                     &ServedStore(store),
-                    own_stop.flag(),
+                    subscription_stop.flag(),
                     &self.stats,
                 )
             });
             stop.wait_or(|| is_done() || thread.is_finished());
-            own_stop.set();
+            subscription_stop.set();
             thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         })
     }
 
-    /// The server is ready only after the first attempt to subscribe, so that publishers can wait for it.
+    /// Adds the state of the brokers to the server's report.
     pub fn add_to(&self, report: &mut Report) {
         let endpoints = self.stats.endpoints();
         let brokers = self.stats.brokers();
@@ -120,6 +129,8 @@ impl Subscription {
         for note in &notes {
             report.note += &format!("; {note}");
         }
+        // The server is ready only after the first attempt to subscribe, so that publishers can
+        // wait for it.
         report.ready &= self.stats.is_ready();
         report.details["endpoints"] = json!(endpoints);
         report.details["mqtt"] = json!(brokers);
@@ -128,40 +139,45 @@ impl Subscription {
 
     pub fn metrics(&self) -> Vec<Metric> {
         let mut metrics = Vec::new();
+        // A server has no other endpoints than its brokers, so the two lists correspond.
         for (broker, endpoint) in self.stats.brokers().iter().zip(self.stats.endpoints()) {
-            let labels = vec![("broker".to_owned(), broker.broker.clone())];
+            let metric = |name, help, value: u64| Metric {
+                name,
+                help,
+                labels: vec![label("broker", &broker.broker)],
+                value: value as f64,
+            };
             let is_up = broker.problem.is_none() && !broker.subscribed.is_empty();
-            for (name, help, value) in [
-                ("mqtt_up", "Whether messages are taken from a broker", u64::from(is_up)),
-                ("mqtt_messages_total", "Messages from a broker", endpoint.received),
-                (
-                    "mqtt_refused_total",
-                    "Messages refused in whole or in part",
-                    endpoint.rejected.values().sum(),
-                ),
-                (
-                    "mqtt_waiting_bytes",
-                    "Buffered rows that are not stored yet",
-                    broker.waiting_bytes,
-                ),
-            ] {
-                metrics.push(Metric { name, help, labels: labels.clone(), value: value as f64 });
-            }
-            for (count, value) in &broker.counts {
-                let mut labels = labels.clone();
-                labels.push(("count".to_owned(), (*count).to_owned()));
-                metrics.push(Metric {
-                    name: "mqtt_counts_total",
-                    help: "The counters of a broker",
-                    labels,
-                    value: *value as f64,
-                });
+            let refused = endpoint.rejected.values().sum();
+            let waiting = broker.waiting_bytes;
+            metrics.extend([
+                metric("mqtt_up", "Whether messages are taken from a broker", u64::from(is_up)),
+                metric("mqtt_messages_total", "Messages from a broker", endpoint.received),
+                metric("mqtt_refused_total", "Messages refused in whole or in part", refused),
+                metric("mqtt_waiting_bytes", "Buffered rows that are not stored yet", waiting),
+            ]);
+
+            for (name, value) in &broker.counts {
+                let mut counter = metric("mqtt_counts_total", "The counters of a broker", *value);
+                counter.labels.push(label("count", name));
+                metrics.push(counter);
             }
         }
         metrics
     }
 }
 
+/// Fails if any of these parameters is given, since it would have no effect.
+fn refuse_without_broker(params: &Value) -> anyhow::Result<()> {
+    for (key, value) in params.as_object().into_iter().flatten() {
+        if params::is_given(value) {
+            bail!("`{key}` is for MQTT: name a broker with `mqtt`");
+        }
+    }
+    Ok(())
+}
+
+/// Lets the MQTT client write into the server's store.
 struct ServedStore<'a>(&'a Store);
 
 impl RowStore for ServedStore<'_> {
@@ -178,14 +194,17 @@ impl RowStore for ServedStore<'_> {
             if tables.last().is_none_or(|last| last.name != row.table) {
                 tables.push(TableName::new(&row.table));
             }
-            samples.push((tables.len() - 1, sample(row)));
+            let table_index = tables.len() - 1;
+            samples.push((table_index, sample(row)));
         }
+
         let problems =
             tidewire_capture::store_rows(self.0, &tables, &samples).map_err(io::Error::other)?;
         Ok(problems.into_iter().map(|problem| Reject::new(Reason::Type, problem)).collect())
     }
 }
 
+/// Wraps a row as if it had come over the bus, which is the form that `store_rows` takes.
 fn sample(row: StoredRow) -> Sample {
     let info = SampleInfo {
         source_time: row.time,

@@ -1,27 +1,33 @@
-//! The `serve` kind: the time-series database, written and queried over HTTP.
+//! The `serve` kind: the time-series database, written and queried over HTTP. It does not join the
+//! bus.
+//!
+//! This file starts and stops the parts in the right order: the [`database`], the HTTP server, and
+//! the subscription to MQTT [`brokers`]. A member of a cluster sometimes has to reopen its
+//! recording, and then does all of that again.
 
 mod brokers;
+mod report;
 
 use std::net::{SocketAddr, TcpListener};
+use std::ops::Range;
 use std::path::PathBuf;
 
 use anyhow::{Context, bail};
 use serde::Deserialize;
-use serde_json::json;
 use tidewire_cluster::Cluster;
 use tidewire_graph::Class;
-use tidewire_server::MetricSource;
 use tidewire_store::store::disk_bytes;
 
 use self::brokers::{BrokerParams, Subscription};
+use self::report::{ServerReporter, StoreStats};
 use super::ingress::mqtt::Mqtt;
-use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
+use super::kind::{Kind, KindHooks, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
-use super::shared::cluster::{self, ClusterParams};
-use super::shared::database::{self, Config, Database};
-use super::shared::http::{self, Access, Http, Meter, StoreStats};
-use super::shared::retention::{Policy, RetentionParams};
-use crate::base::{Counts, NodeSpec, Report, Stop, neighbour, output};
+use super::shared::cluster::ClusterParams;
+use super::shared::database::{self, AfterClose, Database, DatabaseConfig};
+use super::shared::http::{Access, HttpAddress};
+use super::shared::retention::{RetentionParams, StoragePolicy};
+use crate::base::{Counts, NodeSpec, Stop};
 
 pub static KIND: Kind = Kind {
     name: "serve",
@@ -29,17 +35,21 @@ pub static KIND: Kind = Kind {
     command: Some("serve"),
     params: Params::keys,
     takes_types: false,
-    check: |params| params::check::<Params>(params)?.check().map(drop),
+    check: |params| params::from_json::<Params>(params)?.check().map(drop),
     run,
-    stop_phase: Phase::Recorder,
-    resources: Profile {
+    stop_phase: StopPhase::Recorder,
+    resources: ResourceProfile {
         min_memory: 128 << 20,
-        ..Profile::new(Class::Record, UrgentThread::Unknown)
+        ..ResourceProfile::new(Class::Record, UrgentThread::Unknown)
     },
     placement: Placement::Local,
     reads: &[],
     writes: &[],
-    hooks: Hooks { check_files: database::check_files, role: Role::StoresRows, ..Hooks::NONE },
+    hooks: KindHooks {
+        check_files: database::check_files,
+        role: NodeRole::StoresRows,
+        ..KindHooks::NONE
+    },
 };
 
 params::declare! {
@@ -53,7 +63,7 @@ params::declare! {
             .help("Folder of the recording [default: in the run's folder]"),
         /// Listen address; port 0 picks a free one [default: 127.0.0.1:8080; when joining, the first free port from 8081]
         #[arg(long, value_name = "ADDRESS", env = "TIDEWIRE_BIND_ADDRESS")]
-        pub http: Option<Http> => optional(Text),
+        pub http: Option<HttpAddress> => optional(Text),
         /// Validate and correct rows with the rules in this file
         #[arg(long, value_name = "FILE")]
         pub rules: Option<PathBuf> => optional(InputFile),
@@ -79,137 +89,124 @@ params::declare! {
 }
 
 impl Params {
+    /// Checks the parameters for MQTT. Returns `None` if they name no broker.
     pub fn subscription(&self) -> Result<Option<Subscription>, String> {
-        Subscription::new(&self.brokers, &self.mqtt, &self.dir)
+        Subscription::new(&self.brokers, &self.mqtt, &self.dir).map_err(|error| error.to_string())
     }
 
-    fn check(&self) -> Result<Policy, String> {
+    /// Checks all parameters, and returns the policy that it has parsed on the way.
+    fn check(&self) -> anyhow::Result<StoragePolicy> {
         self.replication.check()?;
-        self.subscription()?;
-        self.retention.parse().map_err(|(_, what)| what)
+        self.subscription().map_err(anyhow::Error::msg)?;
+        Ok(self.retention.parse()?)
+    }
+
+    fn database_config(&self, address: HttpAddress, policy: StoragePolicy) -> DatabaseConfig<'_> {
+        DatabaseConfig {
+            dir: &self.dir,
+            http: Some((address, self.access.clone())),
+            rules: self.rules.as_ref(),
+            events: self.events.clone(),
+            policy,
+            replication: self.replication.clone(),
+            commit_ms: None,
+            records_topics: false,
+        }
     }
 }
 
 const DEFAULT_PORT: u16 = 8080;
 
-/// The default listen address. A joining recorder may share its machine with other members.
-fn default_address(joins: bool) -> Http {
-    let place = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
-    let is_free = |port: &u16| joins && TcpListener::bind(place(*port)).is_ok();
-    Http(place((DEFAULT_PORT + 1..DEFAULT_PORT + 100).find(is_free).unwrap_or(DEFAULT_PORT)))
+/// A joining server may share its machine with other members, so it takes the first of these ports
+/// that is free.
+const JOINER_PORTS: Range<u16> = DEFAULT_PORT + 1..DEFAULT_PORT + 100;
+
+fn default_address(joins_cluster: bool) -> HttpAddress {
+    let loopback = |port| SocketAddr::from(([127, 0, 0, 1], port));
+    if joins_cluster {
+        for address in JOINER_PORTS.map(loopback) {
+            if TcpListener::bind(address).is_ok() {
+                return HttpAddress(address);
+            }
+        }
+    }
+    HttpAddress(loopback(DEFAULT_PORT))
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let mut params: Params = params::parse(spec)?;
-    while serve(&mut params, spec, stop, counts)? {}
-    Ok(())
+    loop {
+        if serve(&mut params, spec, stop, counts)? == AfterClose::Exit {
+            return Ok(());
+        }
+    }
 }
 
-/// Returns whether to restart, because another member has sent a snapshot or new settings.
+/// Opens the recording, serves it until there is a reason to stop, and closes it.
 fn serve(
     params: &mut Params,
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
-) -> anyhow::Result<bool> {
-    let http = params.http.unwrap_or_else(|| default_address(params.replication.joins()));
+) -> anyhow::Result<AfterClose> {
+    let address = params.http.unwrap_or_else(|| default_address(params.replication.joins()));
     let subscription = params::validated(spec, params.subscription())?;
-    let config = Config {
-        dir: &params.dir,
-        http: Some((http, params.access.clone())),
-        rules: params.rules.as_ref(),
-        events: params.events.clone(),
-        policy: params::validated(spec, params.check())?,
-        replication: params.replication.clone(),
-        commit_ms: None,
-        records_topics: false,
+    let policy = params::validated(spec, params.check())?;
+
+    let Database { listener, settings, store, cluster, background } =
+        database::open(spec, params.database_config(address, policy))?;
+    let metrics =
+        report::metric_source(counts.clone(), settings.rules.clone(), subscription.clone());
+    let server = listener.context("no address is bound")?.serve(&store, metrics)?;
+    // A reopened recording is served on the same port.
+    params.http = Some(HttpAddress(server.inner.address()));
+
+    let reporter = ServerReporter {
+        dir: params.dir.clone(),
+        url: server.url.clone(),
+        http: server.details(),
+        rules: settings.rules.clone(),
+        cluster: cluster.as_ref().map(Cluster::view),
+        subscription: subscription.clone(),
     };
-    let Database { listener, settings, store, cluster, background } = database::open(spec, config)?;
-    let (rules, dir) = (settings.rules.clone(), params.dir.clone());
-    let figures = {
-        let (counts, rules) = (counts.clone(), rules.clone());
-        let subscription = subscription.clone();
-        MetricSource::new(move || {
-            let of_brokers = subscription.as_ref().map(Subscription::metrics).unwrap_or_default();
-            [neighbour::figures(&counts.neighbours()), rules.figures(), of_brokers].concat()
-        })
-    };
-    let server = listener.context("no address is bound")?.open(&store, figures)?;
-    // A restart reuses the port.
-    params.http = Some(Http(server.inner.address()));
-    let report = {
-        let (place, url, dir) = (server.details(), server.url.clone(), dir.clone());
-        let view = cluster.as_ref().map(Cluster::view);
-        let subscription = subscription.clone();
-        move |held: &StoreStats| {
-            let rows = output::number(held.rows, "row");
-            let note = match &held.refusing {
-                Some(why) => why.clone(),
-                None => format!("{rows} in {}, {url}", dir.display()),
-            };
-            let mut report = Report {
-                ready: true,
-                bytes_on_disk: held.bytes_on_disk,
-                note,
-                details: json!({
-                    "http": place["http"],
-                    "url": place["url"],
-                    "hint": place["hint"],
-                    "topics": held.topics,
-                    "tables": held.tables,
-                    "rows": held.rows,
-                    "rows_per_s": held.rate,
-                    "refusing": held.refusing,
-                    "rules": rules.details(),
-                    "cluster": view.as_ref().map(cluster::describe),
-                }),
-                ..Report::default()
-            };
-            if let Some(subscription) = &subscription {
-                subscription.add_to(&mut report);
-            }
-            report
-        }
-    };
-    let meter = Meter::new(store.clone());
-    counts.provide({
-        let report = report.clone();
-        move || report(&meter.get())
-    });
-    let is_replaced =
+    reporter.provide_live(counts, store.clone());
+
+    // Another member may send files that replace this recording, or new settings.
+    let must_reopen =
         || cluster.as_ref().is_some_and(Cluster::is_replaced) || settings.are_outdated();
-    let failure = || cluster.as_ref().and_then(Cluster::failure);
-    let is_done = || {
+    let cluster_failure = || cluster.as_ref().and_then(Cluster::failure);
+    let poll = || {
         counts.pace(&store);
-        is_replaced() || failure().is_some()
+        must_reopen() || cluster_failure().is_some()
     };
-    let subscribed = match &subscription {
-        Some(subscription) => subscription.run(&store, stop, is_done),
+    let mqtt_outcome = match &subscription {
+        Some(subscription) => subscription.run(&store, stop, poll),
         None => {
-            stop.wait_or(is_done);
+            stop.wait_or(poll);
             Ok(())
         }
     };
-    let failure = failure();
-    let again = is_replaced() && !stop.is_set();
+    let failure = cluster_failure();
+    let will_reopen = must_reopen() && !stop.is_set();
+
+    // Whatever writes to the store ends before the cluster does, and the store ends last.
     server.inner.stop();
     drop(background);
     drop(cluster);
-    let mut held = StoreStats::of(&store);
-    // This drops the meter's reference to the store.
-    counts.provide({
-        let (report, held) = (report.clone(), held.clone());
-        move || report(&held)
-    });
-    if again {
+    let mut stats = StoreStats::of(&store);
+    // This drops the live report's reference to the store.
+    reporter.provide_fixed(counts, stats.clone());
+
+    if will_reopen {
         database::wait_until_unshared(&store, stop);
     }
-    http::close(store)?;
-    held.bytes_on_disk = disk_bytes(&dir);
-    counts.provide(move || report(&held));
+    database::close(store)?;
+    stats.bytes_on_disk = disk_bytes(&params.dir);
+    reporter.provide_fixed(counts, stats);
+
     if let Some(why) = failure {
-        bail!("{}: {why}", dir.display());
+        bail!("{}: {why}", params.dir.display());
     }
-    subscribed?;
-    Ok(again && !stop.is_set())
+    mqtt_outcome?;
+    Ok(if will_reopen && !stop.is_set() { AfterClose::Reopen } else { AfterClose::Exit })
 }

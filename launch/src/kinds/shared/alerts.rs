@@ -1,4 +1,8 @@
-//! The alert rules that the HTTP server of a recording evaluates.
+//! Plugs the alert service of `tidewire_alert` into the HTTP server of a recording, which knows it
+//! only as the trait [`Alerting`].
+//!
+//! Each recorder of a cluster runs the service, but normally only one sends notifications: the
+//! leader of the group that coordinates the shards. The others are on "standby".
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,13 +24,15 @@ use crate::kinds::kind::ParamMap;
 /// What a server's alerting needs besides the store.
 #[derive(Default)]
 pub struct AlertSetup {
+    /// The rules and receivers of `--alerts`.
     pub file: Option<Rules>,
     pub participant: Option<Participant>,
     pub cluster: Option<View>,
 }
 
 impl AlertSetup {
-    /// The rules' queries may take `memory` bytes.
+    /// Starts to evaluate the rules. Notifications link to the URL `dashboard`, and the rules'
+    /// queries may take `memory` bytes.
     pub fn start(
         self,
         store: &Store,
@@ -43,11 +49,13 @@ impl AlertSetup {
                 None => engine,
             })
         };
+
         let shards = store.shards();
         let is_standby = move || {
             cluster.as_ref().is_some_and(follows_a_leader)
-                || shards.as_deref().is_some_and(is_in_a_later_group)
+                || shards.as_deref().is_some_and(is_outside_coordinating_group)
         };
+
         let service = AlertService::start(ServiceOptions {
             file,
             dashboard: dashboard.to_owned(),
@@ -66,10 +74,12 @@ fn follows_a_leader(cluster: &View) -> bool {
     status.leader.is_some_and(|leader| leader != status.node)
 }
 
-fn is_in_a_later_group(shards: &(dyn Shards + 'static)) -> bool {
-    !shards
-        .map()
-        .is_ok_and(|map| map.is_none_or(|map| shards.own_group() == Some(map.coordinator())))
+fn is_outside_coordinating_group(shards: &(dyn Shards + 'static)) -> bool {
+    match shards.map() {
+        Ok(Some(map)) => shards.own_group() != Some(map.coordinator()),
+        Ok(None) => false,
+        Err(_) => true,
+    }
 }
 
 /// The errors in the file that a node's parameter `alerts` names.
@@ -88,9 +98,11 @@ impl Alerting for ServerAlerts {
     }
 
     fn configure(&self, rules: BTreeMap<String, String>, silences: Vec<alerting::Silence>) {
-        let silences = silences
-            .into_iter()
-            .map(|it| Silence { labels: it.labels, until: it.until.saturating_mul(1000) });
+        // The server counts in µs, and the service in ns.
+        let silences = silences.into_iter().map(|silence| Silence {
+            labels: silence.labels,
+            until: silence.until.saturating_mul(1000),
+        });
         self.0.configure(rules, silences.collect());
     }
 
@@ -107,33 +119,32 @@ impl Alerting for ServerAlerts {
         let firing = overview.alerts.iter().filter(|alert| alert.state == "firing").count();
         let failing = overview.rules.iter().filter(|rule| rule.error.is_some()).count();
         let receivers = &overview.receivers;
-        let all = [
-            ("alerts_firing", "Alerts that fire", firing as f64),
-            ("alert_rules_failing", "Alert rules that cannot be evaluated", failing as f64),
-            (
-                "alert_messages_total",
-                "Messages that receivers of alerts have accepted",
-                receivers.iter().map(|it| it.sent as f64).sum(),
-            ),
-            (
-                "alerts_waiting",
-                "Notifications that wait for their receiver",
-                receivers.iter().map(|it| it.waiting as f64).sum(),
-            ),
-            (
+        let sent = receivers.iter().map(|receiver| receiver.sent as f64).sum();
+        let waiting = receivers.iter().map(|receiver| receiver.waiting as f64).sum();
+        let dropped = receivers.iter().map(|receiver| receiver.dropped as f64).sum();
+
+        let metric = |name, help, value| Metric { name, help, labels: Vec::new(), value };
+        vec![
+            metric("alerts_firing", "Alerts that fire", firing as f64),
+            metric("alert_rules_failing", "Alert rules that cannot be evaluated", failing as f64),
+            metric("alert_messages_total", "Messages that receivers of alerts have accepted", sent),
+            metric("alerts_waiting", "Notifications that wait for their receiver", waiting),
+            metric(
                 "alerts_dropped_total",
                 "Notifications that were refused, or that a full queue has dropped",
-                receivers.iter().map(|it| it.dropped as f64).sum(),
+                dropped,
             ),
-        ];
-        all.map(|(name, help, value)| Metric { name, help, labels: Vec::new(), value }).into()
+        ]
     }
 
     fn warnings(&self) -> Vec<String> {
-        let receivers = self.0.overview().receivers.into_iter();
-        receivers
-            .filter_map(|it| Some(format!("cannot deliver alerts to {}: {}", it.to, it.error?)))
-            .collect()
+        let mut warnings = Vec::new();
+        for receiver in self.0.overview().receivers {
+            if let Some(error) = receiver.error {
+                warnings.push(format!("cannot deliver alerts to {}: {error}", receiver.to));
+            }
+        }
+        warnings
     }
 
     fn stop(&self) {

@@ -1,12 +1,20 @@
-//! The cluster parameters of a recorder, and how it joins the cluster.
+//! The cluster parameters of `record` and `serve`, and how such a recorder starts or joins a
+//! cluster.
+//!
+//! The members of a replica group copy their data with Raft. A sharded cluster has several groups,
+//! and each stores a "share" of the series. Tokens, boards and settings spread by gossip instead.
+//!
+//! Most parameters can come from environment variables, which may be set and empty. An empty value
+//! therefore counts as not given.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
+use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use anyhow::anyhow;
+use anyhow::{Context, anyhow, bail};
 use serde::{Deserialize, Serialize};
 use tidewire_cluster::{
     Cluster, ClusterError, ClusterOptions, Extensions, Gossip, Status, View, is_group_name,
@@ -16,112 +24,129 @@ use tidewire_server::tokens::Tokens;
 use tidewire_store::replication::shards::{HashFunction, Share};
 use tidewire_store::{Store, StoreOptions};
 
-use super::retention::Size;
-use super::settings::Settings;
+use super::retention::{Size, SizeError};
+use super::settings::RecorderSettings;
 use super::sharding::ShardOptions;
 use crate::base::shards::secret;
 use crate::base::{Usage, output};
 use crate::kinds::kind::ParamMap;
-use crate::kinds::params;
+use crate::kinds::params::{self, OptionError};
 
 /// How long to wait for a host name to resolve. The names of new machines take a moment.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(60);
+const RESOLVE_RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+// In a cluster the Raft log makes rows durable, so the store's journal may commit less often.
+const CLUSTER_COMMIT_INTERVAL: Duration = Duration::from_millis(200);
+const CLUSTER_COMMIT_BYTES: usize = 16 << 20;
+
+/// What `tidewire_cluster` calls the first group, unless the user names it.
+const DEFAULT_GROUP: &str = "a";
 
 /// The cluster address of a recorder: `127.0.0.1:9001`, or a host name with a port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Address(String);
+pub struct ClusterAddress(String);
 
-impl FromStr for Address {
-    type Err = String;
+#[derive(Debug, thiserror::Error)]
+#[error("`{0}` is not an address: write 127.0.0.1:9001, or recorder1:9001")]
+pub struct InvalidClusterAddress(String);
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        // An environment variable may be set and empty.
-        let is_one = text.is_empty()
-            || text.parse::<SocketAddr>().is_ok()
-            || text.rsplit_once(':').is_some_and(|(name, port)| {
-                let is_name = name.chars().all(|c| c.is_alphanumeric() || "-._".contains(c));
-                !name.is_empty() && is_name && port.parse::<u16>().is_ok_and(|port| port > 0)
-            });
-        match is_one {
-            true => Ok(Self(text.to_owned())),
-            false => {
-                Err(format!("`{text}` is not an address: write 127.0.0.1:9001, or recorder1:9001"))
-            }
+impl FromStr for ClusterAddress {
+    type Err = InvalidClusterAddress;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text.is_empty() || text.parse::<SocketAddr>().is_ok() || is_name_and_port(text) {
+            Ok(Self(text.to_owned()))
+        } else {
+            Err(InvalidClusterAddress(text.to_owned()))
         }
     }
 }
 
-impl TryFrom<String> for Address {
-    type Error = String;
+fn is_name_and_port(text: &str) -> bool {
+    let Some((name, port)) = text.rsplit_once(':') else { return false };
+    let is_name =
+        !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-._".contains(c));
+    is_name && port.parse::<u16>().is_ok_and(|port| port > 0)
+}
 
-    fn try_from(text: String) -> Result<Self, String> {
+impl TryFrom<String> for ClusterAddress {
+    type Error = InvalidClusterAddress;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
         text.parse()
     }
 }
 
-impl Address {
+impl ClusterAddress {
     fn is_set(&self) -> bool {
         !self.0.is_empty()
     }
 
-    /// Resolves the address, and returns its host name if it has one.
-    fn find(self) -> anyhow::Result<(SocketAddr, Option<String>)> {
-        if let Ok(address) = self.0.parse() {
+    /// Resolves this recorder's own address, and also returns its host name if it has one.
+    fn resolve(self) -> anyhow::Result<(SocketAddr, Option<String>)> {
+        let Self(text) = self;
+        if let Ok(address) = text.parse() {
             return Ok((address, None));
         }
-        let begun = Instant::now();
-        let mut warned = false;
+
+        let started = Instant::now();
+        let mut has_warned = false;
         loop {
-            let error = match self.0.to_socket_addrs().map(|mut found| found.next()) {
-                // A name that has moved here may still resolve to its old address.
-                Ok(Some(address)) => match UdpSocket::bind((address.ip(), 0)) {
-                    // Many systems resolve their own name to loopback.
-                    Ok(_) if address.ip().is_loopback() && !self.0.starts_with("localhost:") => {
-                        anyhow!(
-                            "it resolves to {}, which other machines cannot reach",
-                            address.ip()
-                        )
-                    }
-                    Ok(_) => return Ok((address, Some(self.0))),
-                    Err(_) => anyhow!(
-                        "it resolves to {}, which is not an address of this machine",
-                        address.ip()
-                    ),
-                },
-                Ok(None) => anyhow!("it has no address"),
-                Err(error) => error.into(),
+            let error = match resolve_to_this_machine(&text) {
+                Ok(address) => return Ok((address, Some(text))),
+                Err(error) => error,
             };
-            if begun.elapsed() >= RESOLVE_TIMEOUT {
+            if started.elapsed() >= RESOLVE_TIMEOUT {
                 let what =
                     "which must resolve to this machine: give an address instead, or fix the name";
-                return Err(error.context(format!("cannot use {}, {what}", self.0)));
+                return Err(error.context(format!("cannot use {text}, {what}")));
             }
-            if !std::mem::replace(&mut warned, true) {
-                tracing::warn!(%error, "waiting until {} resolves", self.0);
+            if !has_warned {
+                has_warned = true;
+                tracing::warn!(%error, "waiting until {text} resolves");
             }
-            sleep(Duration::from_millis(500));
+            sleep(RESOLVE_RETRY_INTERVAL);
         }
     }
 }
 
-/// This machine's address on the route to the other members.
-fn local_address_towards(others: &[String]) -> anyhow::Result<SocketAddr> {
-    let way = |other: &String| {
-        let there = other.to_socket_addrs().ok()?.next()?;
-        let here: IpAddr = match there {
-            SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
-            SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-        };
-        let socket = UdpSocket::bind((here, 0)).ok()?;
-        // Nothing is sent.
-        socket.connect(there).ok()?;
-        Some((socket.local_addr().ok()?.ip(), 0).into())
+fn resolve_to_this_machine(name: &str) -> anyhow::Result<SocketAddr> {
+    let address = name.to_socket_addrs()?.next().context("it has no address")?;
+    let ip = address.ip();
+    // A name that has moved here may still resolve to its old address, which cannot be bound.
+    if UdpSocket::bind((ip, 0)).is_err() {
+        bail!("it resolves to {ip}, which is not an address of this machine");
+    }
+    // Many systems resolve their own name to loopback.
+    if ip.is_loopback() && !name.starts_with("localhost:") {
+        bail!("it resolves to {ip}, which other machines cannot reach");
+    }
+    Ok(address)
+}
+
+/// This machine's address on the route to the other members, with port 0 for any free one.
+fn local_address_towards(members: &[String]) -> anyhow::Result<SocketAddr> {
+    match members.iter().find_map(|member| source_ip_for(member)) {
+        Some(ip) => Ok((ip, 0).into()),
+        None => Err(anyhow!(
+            "no route to {}; set `cluster` to the address where others reach this recorder",
+            members.join(", ")
+        )),
+    }
+}
+
+fn source_ip_for(member: &str) -> Option<IpAddr> {
+    let remote = member.to_socket_addrs().ok()?.next()?;
+    let any_ip: IpAddr = match remote {
+        SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
-    others.iter().find_map(way).ok_or_else(|| {
-        let all = others.join(", ");
-        anyhow!("no route to {all}; set `cluster` to the address where others reach this recorder")
-    })
+    // Connecting a UDP socket sends nothing, but makes the kernel choose the route.
+    let socket = UdpSocket::bind((any_ip, 0)).ok()?;
+    socket.connect(remote).ok()?;
+    Some(socket.local_addr().ok()?.ip())
 }
 
 params::declare! {
@@ -132,10 +157,10 @@ params::declare! {
     pub struct ClusterParams {
         /// Replicate with other recorders, which reach this one here [default: a free port when joining]
         #[arg(long, value_name = "ADDRESS", env = "TIDEWIRE_RAFT_ADDRESS")]
-        pub cluster: Option<Address> => optional(Text),
+        pub cluster: Option<ClusterAddress> => optional(Text),
         /// Member of the cluster to join; without it a new cluster starts
         #[arg(long, value_name = "ADDRESS", env = "TIDEWIRE_JOIN_ADDRESS", value_delimiter = ',')]
-        pub join: Vec<Address> => optional(List(&Text)),
+        pub join: Vec<ClusterAddress> => optional(List(&Text)),
         /// Replica group to join or to add; each group stores a share of the series [default: that of the member it joins; a in a new cluster]
         #[arg(long, value_name = "NAME", env = "TIDEWIRE_GROUP")]
         pub group: Option<String> => optional(Text),
@@ -159,7 +184,7 @@ params::declare! {
 
 impl ClusterParams {
     /// The size of the Raft log, if one is given.
-    pub fn log_size(&self) -> Result<Option<Size>, String> {
+    pub fn log_size(&self) -> Result<Option<Size>, SizeError> {
         self.keep_log.clone().map(Size::try_from).transpose()
     }
 
@@ -167,103 +192,129 @@ impl ClusterParams {
         self.group.clone().filter(|name| !name.is_empty())
     }
 
-    /// An error holds the name of the option and the message.
-    pub(super) fn sharding(&self) -> Result<ShardOptions, (&'static str, String)> {
-        let (hash, period) = (self.shard_hash.as_deref(), self.shard_period.as_deref());
-        let options = ShardOptions::parse(&self.shard_key, hash, period)?;
-        if let Some(name) = self.group().filter(|name| !is_group_name(name)) {
-            return Err(("group", ClusterError::GroupName(name).to_string()));
+    /// Parses the options of sharding, and checks them together with the group.
+    pub(super) fn sharding(&self) -> Result<ShardOptions, OptionError> {
+        let options = ShardOptions::parse(
+            &self.shard_key,
+            self.shard_hash.as_deref(),
+            self.shard_period.as_deref(),
+        )?;
+        if let Some(name) = self.group()
+            && !is_group_name(&name)
+        {
+            return Err(OptionError::new("group", ClusterError::GroupName(name)));
         }
-        let given = options.export().into_iter().find(|(_, value)| !value.is_null());
-        match self.group().map(|_| "group").or(given.map(|(name, _)| name)) {
-            Some(name) if self.is_alone() => Err((
-                name,
-                "only a cluster has groups and shards: give --cluster to start one, or --join"
-                    .into(),
-            )),
-            _ => Ok(options),
+
+        let first_given =
+            if self.group().is_some() { Some("group") } else { options.first_given() };
+        if self.is_alone()
+            && let Some(option) = first_given
+        {
+            return Err(OptionError::new(
+                option,
+                "only a cluster has groups and shards: give --cluster to start one, or --join",
+            ));
         }
+        Ok(options)
     }
 
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> anyhow::Result<()> {
         self.log_size()?;
-        self.sharding().map(drop).map_err(|(_, what)| what)
+        self.sharding()?;
+        Ok(())
     }
 
-    /// Names the option of sharding that is wrong.
+    /// Checks the sharding for a command line. The error names the option that is wrong.
     pub fn check_options(&self) -> Result<(), Usage> {
-        self.sharding().map(drop).map_err(|(option, what)| Usage(format!("--{option}: {what}")))
+        self.sharding().map(drop).map_err(OptionError::into_usage)
     }
 
     /// Whether the recorder runs without a cluster.
     pub fn is_alone(&self) -> bool {
-        !self.cluster.iter().chain(&self.join).any(Address::is_set)
+        !self.cluster.iter().chain(&self.join).any(ClusterAddress::is_set)
     }
 
+    /// Whether a member of an existing cluster is named.
     pub fn joins(&self) -> bool {
-        self.join.iter().any(Address::is_set)
+        self.join.iter().any(ClusterAddress::is_set)
     }
 
-    /// The options of the store. In a cluster the Raft log makes rows durable, so the store's journal may commit less often.
-    pub fn store(&self) -> StoreOptions {
-        let usual = StoreOptions::default();
-        match self.is_alone() {
-            true => usual,
-            false => StoreOptions {
-                commit_interval: Duration::from_millis(200),
-                commit_bytes: 16 << 20,
-                ..usual
-            },
+    /// The options of the store, which depend on whether it is replicated.
+    pub fn store_options(&self) -> StoreOptions {
+        let mut options = StoreOptions::default();
+        if !self.is_alone() {
+            options.commit_interval = CLUSTER_COMMIT_INTERVAL;
+            options.commit_bytes = CLUSTER_COMMIT_BYTES;
         }
+        options
     }
 
-    /// Starts or joins the cluster, if there is one.
+    /// Starts or joins the cluster, if there is one. `http_url` is empty if this recorder has no
+    /// HTTP server.
     pub fn start(
         self,
         store: &Arc<Store>,
-        http: String,
-        settings: &Settings,
-        records: bool,
+        http_url: String,
+        settings: &RecorderSettings,
+        records_topics: bool,
     ) -> anyhow::Result<Option<Cluster>> {
         if self.is_alone() {
-            let dir = store.dir().display();
-            if let Some(lacks) = Share::lacks(store.dir()) {
-                anyhow::bail!(
-                    "{lacks}: give --cluster or --join; to continue with this share alone, remove {dir}/cluster and {dir}/{}",
-                    Share::FILE
-                );
-            }
-            anyhow::ensure!(
-                !Cluster::is_member(store.dir()),
-                "{dir} belongs to a cluster: give --cluster or --join as before; to continue with this recording alone, remove {dir}/cluster"
-            );
+            refuse_folder_of_cluster(store.dir())?;
             return Ok(None);
         }
-        let log_size = self.log_size().map_err(anyhow::Error::msg)?;
+        let log_size = self.log_size()?;
         let group = self.group();
-        let join: Vec<String> =
-            self.join.into_iter().filter(Address::is_set).map(|Address(text)| text).collect();
-        let (address, name) = match self.cluster.filter(Address::is_set) {
-            Some(place) => place.find()?,
-            None => (local_address_towards(&join)?, None),
+        let members = self.join.into_iter().filter(ClusterAddress::is_set);
+        let members: Vec<String> = members.map(|ClusterAddress(text)| text).collect();
+        let (address, host_name) = match self.cluster.filter(ClusterAddress::is_set) {
+            Some(address) => address.resolve()?,
+            None => (local_address_towards(&members)?, None),
         };
+
         let mut options = ClusterOptions::new(address);
-        options.name = name;
-        (options.join, options.http) = (join, http);
+        options.name = host_name;
+        options.join = members;
+        options.http = http_url;
         options.secret = secret();
-        options.keep_log_bytes = log_size.map_or(options.keep_log_bytes, Size::bytes);
+        if let Some(size) = log_size {
+            options.keep_log_bytes = size.bytes();
+        }
+
         let mut extensions = Extensions::default();
         extensions.encrypt = self.cluster_tls;
-        (extensions.group, extensions.records) = (group, records);
+        extensions.group = group;
+        extensions.records = records_topics;
         extensions.sharding = settings.sharding();
-        extensions.gossip.insert("tokens".into(), Arc::new(SharedTokens(Tokens::of(store.dir()))));
+        let tokens = SharedTokens(Tokens::of(store.dir()));
+        extensions.gossip.insert("tokens".into(), Arc::new(tokens));
         let boards = SharedBoards(SavedBoards::of(store.dir()));
         extensions.gossip.insert("boards".into(), Arc::new(boards));
-        extensions.gossip.extend(settings.gossip().map(|shared| ("settings".into(), shared)));
+        if let Some(settings) = settings.gossip() {
+            extensions.gossip.insert("settings".into(), settings);
+        }
+
         Ok(Some(Cluster::start_with(store, options, extensions)?))
     }
 }
 
+/// Keeps a recorder without cluster options from writing to a folder that belongs to a cluster.
+fn refuse_folder_of_cluster(folder: &Path) -> anyhow::Result<()> {
+    let dir = folder.display();
+    if let Some(lacks) = Share::lacks(folder) {
+        bail!(
+            "{lacks}: give --cluster or --join; to continue with this share alone, remove {dir}/cluster and {dir}/{}",
+            Share::FILE
+        );
+    }
+    if Cluster::is_member(folder) {
+        bail!(
+            "{dir} belongs to a cluster: give --cluster or --join as before; to continue with this recording alone, remove {dir}/cluster"
+        );
+    }
+    Ok(())
+}
+
+/// Spreads the access tokens of the HTTP server among the members.
 struct SharedTokens(Tokens);
 
 impl Gossip for SharedTokens {
@@ -276,6 +327,7 @@ impl Gossip for SharedTokens {
     }
 }
 
+/// Spreads the boards that users have saved in the dashboard among the members.
 struct SharedBoards(SavedBoards);
 
 impl Gossip for SharedBoards {
@@ -290,19 +342,22 @@ impl Gossip for SharedBoards {
 
 /// The status line of a cluster: its size and its leader.
 pub fn describe(view: &View) -> Option<String> {
-    let Status { node: own, leader, nodes, .. } = view.status();
+    let Status { node: own_id, leader, nodes, .. } = view.status();
     if nodes.is_empty() {
         return None;
     }
-    let place = |node| nodes.iter().find(|(other, _)| *other == node).map(|(_, address)| address);
+    let address_of =
+        |node| nodes.iter().find(|(other, _)| *other == node).map(|(_, address)| address);
+
     let mut recorders = output::number(nodes.len() as u64, "recorder");
     // The first group's default name says nothing while it is the only one.
-    if let Some(group) = view.group().filter(|name| name != "a") {
+    if let Some(group) = view.group().filter(|name| name != DEFAULT_GROUP) {
         recorders += &format!(" in group {group}");
     }
-    let own = place(own).map(|own| format!(", this one is {own}")).unwrap_or_default();
-    Some(match leader.and_then(place) {
-        Some(address) => format!("{recorders}, {address} leads{own}"),
+    let this_one =
+        address_of(own_id).map(|address| format!(", this one is {address}")).unwrap_or_default();
+    Some(match leader.and_then(address_of) {
+        Some(address) => format!("{recorders}, {address} leads{this_one}"),
         None => {
             format!("{recorders}, no leader: there is no quorum, or a leader election is under way")
         }
@@ -316,15 +371,15 @@ pub fn is_clustered(params: &ParamMap) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Address, ClusterParams};
+    use super::{ClusterAddress, ClusterParams};
 
     #[test]
     fn addresses_as_typed() {
         for fine in ["127.0.0.1:9001", "[::1]:0", "localhost:9001", "tidewire-0.tidewire:9001"] {
-            assert!(fine.parse::<Address>().is_ok(), "{fine}");
+            assert!(fine.parse::<ClusterAddress>().is_ok(), "{fine}");
         }
         // Empty environment variables.
-        let empty = || "".parse::<Address>().unwrap();
+        let empty = || "".parse::<ClusterAddress>().unwrap();
         let params = ClusterParams {
             cluster: Some(empty()),
             join: vec![empty()],
@@ -332,7 +387,10 @@ mod tests {
         };
         assert!(params.is_alone() && !params.joins());
         for wrong in ["9001", "recorder", "http://recorder:9001", "recorder:0", ":9001", "a b:1"] {
-            assert!(wrong.parse::<Address>().unwrap_err().contains("127.0.0.1:9001"), "{wrong}");
+            assert!(
+                wrong.parse::<ClusterAddress>().unwrap_err().to_string().contains("127.0.0.1:9001"),
+                "{wrong}"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Opens a recording for writing, with everything that runs beside it. `record` and `serve` both start this way.
+//! Opens a recording for writing, with everything that runs beside it: the cluster, the background
+//! tasks, and the socket of the HTTP server. `record` and `serve` both start and end this way.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,18 +10,18 @@ use tidewire_cluster::Cluster;
 use tidewire_graph::Problem;
 use tidewire_query::ShardWorker;
 use tidewire_query::rollup::BackgroundBuilder;
-use tidewire_store::{Scrub, Store};
+use tidewire_store::{Scrub, Store, StoreError};
 use tidewire_tiers::Mover;
 
 use super::cluster::ClusterParams;
-use super::http::{self, Access, Http, HttpListener};
+use super::http::{self, Access, HttpAddress, HttpListener};
 use super::import::ImportService;
-use super::retention::{self, MaxAges, Policy};
+use super::retention::{self, MaxAges, StoragePolicy};
 use super::rules::RowRules;
-use super::settings::Settings;
+use super::settings::{OwnOptions, RecorderSettings};
 use super::{memory_limit, tier};
 use crate::base::{NodeSpec, Stop};
-use crate::kinds::kind::{Launch, ParamMap};
+use crate::kinds::kind::{LaunchContext, ParamMap};
 
 /// How long a starting member catches up with the leader before it serves clients.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,94 +29,136 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// A wait for the last users of a store is logged after this time.
 const USUAL_RELEASE_TIME: Duration = Duration::from_secs(2);
 
-/// One entry of the Raft log, such as a large DELETE, can take long. After it, the attempt to open the recording again fails.
+/// The longest wait for the last users of a store. One entry of the Raft log, such as a large
+/// DELETE, can take long. After this time, the attempt to open the recording again fails.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(120);
 
-pub struct Config<'a> {
+pub struct DatabaseConfig<'a> {
     pub dir: &'a Path,
-    pub http: Option<(Http, Access)>,
+    pub http: Option<(HttpAddress, Access)>,
+    /// The file of rules that validate and correct rows.
     pub rules: Option<&'a PathBuf>,
-    /// Patterns of event tables.
+    /// Patterns of the tables that keep every row, also several of one series and time.
     pub events: Vec<String>,
-    pub policy: Policy,
+    pub policy: StoragePolicy,
     pub replication: ClusterParams,
     pub commit_ms: Option<u64>,
-    /// Whether it records topics. Then it catches up with its cluster only if it has a retention, which may have changed meanwhile.
+    /// Whether this is `record` rather than `serve`.
     pub records_topics: bool,
 }
 
-/// Drop `background` first, then `cluster`, then `store`.
+/// An open recording. IMPORTANT: drop `background` first, then `cluster`, then `store`.
 pub struct Database {
-    /// Imports, rollups, tiering, scrubbing and the queries of other groups, which run until they are dropped.
-    pub background: (
-        Option<ImportService>,
-        Option<BackgroundBuilder>,
-        Option<Mover>,
-        Scrub,
-        Option<ShardWorker>,
-    ),
+    pub background: BackgroundTasks,
     pub cluster: Option<Cluster>,
     pub store: Arc<Store>,
-    pub settings: Settings,
+    pub settings: RecorderSettings,
+    /// The address is bound, but the caller has yet to serve it.
     pub listener: Option<HttpListener>,
 }
 
+/// Each of these runs until it is dropped.
+pub struct BackgroundTasks {
+    _imports: Option<ImportService>,
+    _rollups: Option<BackgroundBuilder>,
+    _tiering: Option<Mover>,
+    _scrub: Scrub,
+    /// Answers the queries of the recorders of a sharded cluster.
+    _shard_worker: Option<ShardWorker>,
+}
+
+/// What a node does once it has closed its recording.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum AfterClose {
+    Exit,
+    /// The cluster has made a change that takes effect only when the recording is opened.
+    Reopen,
+}
+
 /// The errors in the files that a node's parameters name.
-pub fn check_files(_: &Launch, params: &ParamMap) -> Vec<Problem> {
+pub fn check_files(_: &LaunchContext, params: &ParamMap) -> Vec<Problem> {
     [super::rules::check_file(params), super::alerts::check_file(params)].concat()
 }
 
-pub fn open(spec: &NodeSpec, config: Config) -> anyhow::Result<Database> {
-    let Config { dir, http, policy, replication, records_topics, .. } = config;
+pub fn open(spec: &NodeSpec, config: DatabaseConfig) -> anyhow::Result<Database> {
+    let DatabaseConfig { dir, http, policy, replication, records_topics, .. } = config;
+
     // Whatever may be invalid is checked before the folder is created.
-    let rules = (config.rules, RowRules::load(config.rules)?);
-    let listener = http.map(|(http, access)| http::bind(http, access, spec.was_at)).transpose()?;
+    let rules = RowRules::load(config.rules)?;
+    let listener = match http {
+        Some((address, access)) => Some(http::bind(address, access, spec.was_at)?),
+        None => None,
+    };
     if !records_topics && listener.as_ref().is_some_and(HttpListener::alerts_need_bus) {
         anyhow::bail!(
             "the alert rules read anomalies from the bus, which `serve` does not join: use `record --http`, or query the table `anomaly`"
         );
     }
+
+    // This installs the files that another member may have sent, so it precedes the opening.
     Cluster::prepare(dir)?;
-    let mut options = memory_limit::fit(replication.store(), spec.resources.memory);
-    options.commit_interval =
-        config.commit_ms.map_or(options.commit_interval, Duration::from_millis);
+    let mut options = memory_limit::fit(replication.store_options(), spec.resources.memory);
+    if let Some(commit_ms) = config.commit_ms {
+        options.commit_interval = Duration::from_millis(commit_ms);
+    }
     let verb = if records_topics { "record into" } else { "serve" };
     let store =
         Store::open(dir, options).with_context(|| format!("cannot {verb} {}", dir.display()))?;
-    let settings =
-        Settings::resolve(dir, &replication, policy.keep, policy.rollups, rules, config.events)?;
+
+    let own_options = OwnOptions {
+        keep: policy.keep,
+        rollups: policy.rollups,
+        rules_file: config.rules,
+        rules,
+        events: config.events,
+    };
+    let settings = RecorderSettings::resolve(dir, &replication, own_options)?;
     store.declare_events(settings.events.clone());
     settings.rules.guard(&store);
     let scrub = Scrub::start(&store).context("cannot start the scrub")?;
     let store = Arc::new(store);
+
     let url = listener.as_ref().map(HttpListener::url).unwrap_or_default();
     let cluster = replication.start(&store, url, &settings, records_topics)?;
-    let worker = ShardWorker::start(&store);
-    if cluster.is_some() {
+    let shard_worker = ShardWorker::start(&store);
+    if let Some(cluster) = &cluster {
         tidewire_backup::serve_checkpoints(&store);
+        // A recorder of topics waits only if it has a retention, which may have changed meanwhile.
+        if !records_topics || settings.keep() != MaxAges::default() {
+            cluster.catch_up(CATCH_UP_TIMEOUT);
+        }
     }
-    if let Some(cluster) = &cluster
-        && (!records_topics || settings.keep() != MaxAges::default())
-    {
-        cluster.catch_up(CATCH_UP_TIMEOUT);
-    }
-    let keep = retention::keep(settings.keep(), policy.max_size, policy.min_free);
-    let imports = ImportService::start(&store, &settings.rules, config.rules);
-    let background = (
-        imports,
-        settings.rollups.start(&store, keep)?,
-        tier::start(policy.tier, &store)?,
-        scrub,
-        worker,
-    );
+
+    // The ages are read again: if catching up has shown them to be outdated, they delete nothing.
+    let retention = retention::for_store(settings.keep(), policy.max_size, policy.min_free);
+    let background = BackgroundTasks {
+        _imports: ImportService::start(&store, &settings.rules, config.rules),
+        _rollups: settings.rollups.start(&store, retention)?,
+        _tiering: tier::start(policy.tier, &store)?,
+        _scrub: scrub,
+        _shard_worker: shard_worker,
+    };
+
     let view = cluster.as_ref().map(Cluster::view);
     let listener = listener.map(|listener| {
-        listener.within(spec.resources.memory).in_group(view).with_units(settings.rules.clone())
+        listener
+            .with_memory_limit(spec.resources.memory)
+            .in_cluster(view)
+            .with_units(settings.rules.clone())
     });
     Ok(Database { background, cluster, store, settings, listener })
 }
 
-/// Waits for work that has outlived its server or cluster. While that holds the store, the recording cannot be opened again.
+/// Closes a store, or syncs it if it is still shared. Either way all its data is on disk.
+pub fn close(store: Arc<Store>) -> Result<(), StoreError> {
+    match Arc::try_unwrap(store) {
+        Ok(store) => store.close(),
+        Err(store) => store.sync().map(drop),
+    }
+}
+
+/// Waits for work that has outlived its server or cluster. While that holds the store, the
+/// recording cannot be opened again.
 pub fn wait_until_unshared(store: &Arc<Store>, stop: &Stop) {
     let began = Instant::now();
     let is_unshared = || Arc::strong_count(store) == 1;

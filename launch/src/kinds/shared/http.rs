@@ -1,14 +1,15 @@
-//! The HTTP server of the nodes that write a recording.
+//! The HTTP server of `record` and `serve`: its parameters, and how it starts.
+//!
+//! It starts in two steps. [`bind`] checks the parameters and takes the address, so that a mistake
+//! is reported before the recording's folder is created. [`HttpListener::serve`] answers requests
+//! once the store is open.
 
-use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::bail;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidewire_alert::Rules;
@@ -17,10 +18,10 @@ use tidewire_cluster::View;
 use tidewire_server::bus::Bus;
 use tidewire_server::tokens::Tokens;
 use tidewire_server::{Listener, MetricSource, Server, ServerOptions, TlsFiles};
-use tidewire_store::{Store, StoreError};
+use tidewire_store::Store;
 
 use super::alerts::AlertSetup;
-use super::memory_limit::part;
+use super::memory_limit::fraction;
 use super::rerun::Rerun;
 use super::rules::RowRules;
 use super::snapshots;
@@ -53,43 +54,48 @@ params::declare! {
     }
 }
 
-/// How often a store is measured, which walks over its files.
-const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
-
 /// Where to listen, such as `127.0.0.1:8080`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Http(pub SocketAddr);
+pub struct HttpAddress(pub SocketAddr);
 
-impl FromStr for Http {
-    type Err = String;
+#[derive(Debug, thiserror::Error)]
+#[error("`{0}` is not an address to listen on: write 127.0.0.1:8080, or port 0 for a free one")]
+pub struct InvalidHttpAddress(String);
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let local = text.strip_prefix("localhost:").map(|port| format!("127.0.0.1:{port}"));
-        let address = local.as_deref().unwrap_or(text).parse();
-        address.map(Self).map_err(|_| {
-            format!("`{text}` is not an address to listen on: write 127.0.0.1:8080, or port 0 for a free one")
-        })
+impl FromStr for HttpAddress {
+    type Err = InvalidHttpAddress;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let address = match text.strip_prefix("localhost:") {
+            Some(port) => format!("127.0.0.1:{port}").parse(),
+            None => text.parse(),
+        };
+        address.map(Self).map_err(|_| InvalidHttpAddress(text.to_owned()))
     }
 }
 
-impl TryFrom<String> for Http {
-    type Error = String;
+impl TryFrom<String> for HttpAddress {
+    type Error = InvalidHttpAddress;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, Self::Error> {
         text.parse()
     }
 }
 
-fn options(access: Access) -> anyhow::Result<ServerOptions> {
+fn server_options(access: Access) -> anyhow::Result<ServerOptions> {
     let tls = match (access.tls_cert, access.tls_key) {
         (Some(certificate), Some(key)) => Some(TlsFiles { certificate, key }),
         (None, None) => None,
         _ => bail!("HTTPS needs both a certificate and its key: `tls_cert` and `tls_key`"),
     };
     // Report an invalid file before the recording's folder is created.
-    tls.as_ref().map(TlsFiles::check).transpose()?;
-    if let Some(folder) = access.boards.as_ref().filter(|folder| !folder.is_dir()) {
+    if let Some(tls) = &tls {
+        tls.check()?;
+    }
+    if let Some(folder) = &access.boards
+        && !folder.is_dir()
+    {
         bail!(
             "there is no folder {} with boards: create it, or name another one",
             folder.display()
@@ -114,19 +120,21 @@ pub struct HttpListener {
 
 impl HttpListener {
     /// Limits requests and responses to what fits into the node's memory limit.
-    pub fn within(mut self, memory: Option<u64>) -> Self {
+    pub fn with_memory_limit(mut self, memory: Option<u64>) -> Self {
         let options = &mut self.options;
-        options.max_request_bytes = part(memory, 16, options.max_request_bytes);
-        options.max_waiting_bytes = part(memory, 8, options.max_waiting_bytes);
-        options.max_answer_bytes = part(memory, 8, options.max_answer_bytes);
+        options.max_request_bytes = fraction(memory, 16, options.max_request_bytes);
+        options.max_waiting_bytes = fraction(memory, 8, options.max_waiting_bytes);
+        options.max_answer_bytes = fraction(memory, 8, options.max_answer_bytes);
         self
     }
 
-    pub fn in_group(mut self, view: Option<View>) -> Self {
+    /// Lets the server name its replica group, and the alerts find out which member leads.
+    pub fn in_cluster(mut self, view: Option<View>) -> Self {
         self.alerts.cluster = view.clone();
         Self { listener: self.listener.in_group(move || view.as_ref()?.group()), ..self }
     }
 
+    /// Lets the server show the units to which the rules convert fields.
     pub fn with_units(self, rules: RowRules) -> Self {
         let listener = self.listener.with_units(move |table, field| rules.unit(table, field));
         Self { listener, ..self }
@@ -136,6 +144,7 @@ impl HttpListener {
         self.alerts.file.as_ref().is_some_and(Rules::needs_bus)
     }
 
+    /// Gives the dashboard and the alert rules access to the bus.
     pub fn on_bus(mut self, participant: &Participant, bus: impl Bus + 'static) -> Self {
         self.alerts.participant = Some(participant.clone());
         Self { listener: self.listener.on_bus(Arc::new(bus)), ..self }
@@ -146,9 +155,10 @@ impl HttpListener {
         let scheme = if self.options.tls.is_some() { "https" } else { "http" };
         let address = self.listener.address();
         // A wildcard address includes localhost.
-        match address.ip().is_unspecified() {
-            true => format!("{scheme}://localhost:{}", address.port()),
-            false => format!("{scheme}://{address}"),
+        if address.ip().is_unspecified() {
+            format!("{scheme}://localhost:{}", address.port())
+        } else {
+            format!("{scheme}://{address}")
         }
     }
 
@@ -161,10 +171,12 @@ impl HttpListener {
     }
 
     /// Starts to serve a store.
-    pub fn open(self, store: &Arc<Store>, figures: MetricSource) -> anyhow::Result<HttpServer> {
+    pub fn serve(self, store: &Arc<Store>, metrics: MetricSource) -> anyhow::Result<HttpServer> {
         let url = self.url();
         let dashboard = self.url_for_others();
-        let alone = !self.options.open && Tokens::of(store.dir()).list()?.is_empty();
+        let admits_no_other_machine =
+            !self.options.open && Tokens::of(store.dir()).list()?.is_empty();
+
         // The commands that the dashboard shows must work in any folder.
         let dir = std::path::absolute(store.dir())?;
         let listener = self.listener.with_snapshots(Box::new(move |point, times| {
@@ -173,9 +185,11 @@ impl HttpListener {
         }));
         let alerting = self.alerts.start(store, &dashboard, self.options.max_answer_bytes)?;
         let listener = listener.with_alerting(alerting);
-        let server = listener.serve(store.clone(), ServerOptions { figures, ..self.options })?;
-        let near = server.address().ip().is_loopback();
-        let hint = (!near && alone).then(|| {
+        let server =
+            listener.serve(store.clone(), ServerOptions { figures: metrics, ..self.options })?;
+
+        let is_loopback = server.address().ip().is_loopback();
+        let hint = (!is_loopback && admits_no_other_machine).then(|| {
             let dir = store.dir().display();
             format!("other machines need a token: tidewire token add NAME -d {dir} --read --write")
         });
@@ -192,15 +206,16 @@ pub struct HttpServer {
 }
 
 impl HttpServer {
-    /// For reports of nodes.
+    /// The server's address and hint, for the details of a node's report.
     pub fn details(&self) -> Value {
         json!({ "http": self.inner.address(), "url": self.url, "hint": self.hint })
     }
 }
 
-/// Binds the address, reusing `was_at` if any port will do. Call it before the recording's folder is created.
+/// Binds the address. If any port will do, it prefers `was_at`, the address before a restart, where
+/// open dashboards reconnect.
 pub fn bind(
-    Http(http): Http,
+    HttpAddress(http): HttpAddress,
     access: Access,
     was_at: Option<SocketAddr>,
 ) -> anyhow::Result<HttpListener> {
@@ -208,81 +223,33 @@ pub fn bind(
         file: access.alerts.as_ref().map(Rules::load).transpose()?,
         ..AlertSetup::default()
     };
-    let options = options(access)?;
-    let again = was_at.filter(|was_at| http.port() == 0 && was_at.ip() == http.ip());
-    // Another program may have it by now.
-    let listener = again.and_then(|again| Listener::bind(again).ok());
-    let listener = listener.map_or_else(|| Listener::bind(http), Ok)?;
+    let options = server_options(access)?;
+
+    // Another program may have taken the previous port by now.
+    let listener = if let Some(previous) = was_at
+        && http.port() == 0
+        && previous.ip() == http.ip()
+        && let Ok(listener) = Listener::bind(previous)
+    {
+        listener
+    } else {
+        Listener::bind(http)?
+    };
     let listener = listener.with_commit(env!("TIDEWIRE_COMMIT"));
     Ok(HttpListener { listener, options, alerts })
 }
 
-/// Closes a store, or syncs it if it is still shared. Either way all its data is on disk.
-pub fn close(store: Arc<Store>) -> Result<(), StoreError> {
-    match Arc::try_unwrap(store) {
-        Ok(store) => store.close(),
-        Err(store) => store.sync().map(drop),
-    }
-}
-
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct StoreStats {
-    pub topics: usize,
-    pub tables: usize,
-    pub rows: u64,
-    /// Rows per second.
-    pub rate: f64,
-    pub bytes_on_disk: u64,
-    /// Why it refuses writes, if it does.
-    pub refusing: Option<String>,
-}
-
-impl StoreStats {
-    /// Counts now; the rate is not known.
-    pub fn of(store: &Store) -> Self {
-        let stats = store.stats();
-        Self {
-            topics: stats.topics.iter().map(|topic| &topic.name).collect::<HashSet<_>>().len(),
-            tables: store.catalog().tables.len(),
-            rows: stats.rows,
-            rate: 0.0,
-            bytes_on_disk: stats.bytes_on_disk,
-            refusing: stats.refusal,
-        }
-    }
-}
-
-/// Caches the [`StoreStats`] of a store.
-pub struct Meter {
-    store: Arc<Store>,
-    last: Mutex<(Instant, StoreStats)>,
-}
-
-impl Meter {
-    pub fn new(store: Arc<Store>) -> Self {
-        let held = StoreStats::of(&store);
-        Self { store, last: Mutex::new((Instant::now(), held)) }
-    }
-
-    pub fn get(&self) -> StoreStats {
-        let mut last = self.last.lock();
-        let since = last.0.elapsed();
-        if since >= MEASURE_INTERVAL {
-            let mut held = StoreStats::of(&self.store);
-            held.rate = held.rows.saturating_sub(last.1.rows) as f64 / since.as_secs_f64();
-            *last = (Instant::now(), held);
-        }
-        last.1.clone()
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::Http;
+    use super::HttpAddress;
 
     #[test]
     fn addresses_as_typed() {
-        let http = |text: &str| text.parse::<Http>().map(|Http(address)| address.to_string());
+        let http = |text: &str| {
+            text.parse::<HttpAddress>()
+                .map(|HttpAddress(address)| address.to_string())
+                .map_err(|error| error.to_string())
+        };
         assert_eq!(http("localhost:8080").as_deref(), Ok("127.0.0.1:8080"));
         assert_eq!(http("[::1]:0").as_deref(), Ok("[::1]:0"));
         for wrong in ["8080", "localhost", "http://127.0.0.1:8080", "example.org:80", ""] {

@@ -1,4 +1,5 @@
-//! Parameters and parts that several node kinds share.
+//! Parameters and parts that several node kinds share. Most are those of `record` and `serve`, and
+//! [`database`] puts these together.
 
 pub mod alerts;
 pub mod cluster;

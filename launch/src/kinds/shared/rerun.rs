@@ -1,4 +1,5 @@
-//! Opens recordings in Rerun from the dashboard.
+//! Lets the dashboard open a recording in Rerun. The HTTP server knows this only as the trait
+//! [`WebViewer`], which supplies the viewer's own files and the data that it shows.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -19,6 +20,8 @@ impl WebViewer for Rerun {
         page::file(name)
     }
 
+    /// Exports the topics and tables that the user `sees`. Returns `None` if `goes_on` cancels the
+    /// export.
     fn recording(
         &self,
         folder: &Path,
@@ -45,9 +48,11 @@ impl WebViewer for Rerun {
     }
 }
 
-/// What a recording is called in Rerun: its folder.
+/// What a recording is called in Rerun: the name of its folder, without special characters.
 pub fn name(folder: &Path) -> String {
-    let whole = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
-    let name = whole.file_name().map_or_else(|| "recording".into(), |name| name.to_string_lossy());
+    // A path such as `.` has a name only once it is resolved.
+    let absolute = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
+    let name =
+        absolute.file_name().map_or_else(|| "recording".into(), |name| name.to_string_lossy());
     name.replace(|c: char| !(c.is_alphanumeric() || c == '-' || c == '_'), "_")
 }

@@ -1,4 +1,7 @@
-//! Retention: how long a recording keeps its data, and how much of it.
+//! Parses the parameters that say how long a recording keeps its data, and how much of it.
+//!
+//! A misread value would delete data, so the parsers refuse whatever is ambiguous, such as a number
+//! without a unit.
 
 use std::time::Duration;
 
@@ -10,7 +13,7 @@ use tidewire_store::tables::{Free, Retention, Rule};
 use super::rollup::Rollups;
 use super::tier::Tier;
 use crate::base::Usage;
-use crate::kinds::params;
+use crate::kinds::params::{self, InOption, OptionError};
 
 params::declare! {
     /// Retention, rollups and tiering, as the user wrote them.
@@ -38,8 +41,9 @@ params::declare! {
     }
 }
 
+/// The parsed form of [`RetentionParams`].
 #[derive(Clone)]
-pub struct Policy {
+pub struct StoragePolicy {
     pub keep: MaxAges,
     pub max_size: Option<Size>,
     pub min_free: Option<FreeSpace>,
@@ -48,22 +52,29 @@ pub struct Policy {
 }
 
 impl RetentionParams {
-    /// An error holds the name of the option and the message.
-    pub fn parse(&self) -> Result<Policy, (&'static str, String)> {
+    pub fn parse(&self) -> Result<StoragePolicy, OptionError> {
         let Self { keep, max_size, min_free, rollup, tier } = self.clone();
-        let of = |option| move |what| (option, what);
-        Ok(Policy {
-            keep: keep.try_into().map_err(of("keep"))?,
-            max_size: max_size.map(Size::try_from).transpose().map_err(of("max-size"))?,
-            min_free: min_free.map(FreeSpace::try_from).transpose().map_err(of("min-free"))?,
-            rollups: rollup.try_into().map_err(of("rollup"))?,
-            tier: tier.map(Tier::try_from).transpose().map_err(of("tier"))?,
+        Ok(StoragePolicy {
+            keep: MaxAges::try_from(keep).in_option("keep")?,
+            max_size: max_size.map(Size::try_from).transpose().in_option("max-size")?,
+            min_free: min_free.map(FreeSpace::try_from).transpose().in_option("min-free")?,
+            rollups: Rollups::try_from(rollup).in_option("rollup")?,
+            tier: tier.map(Tier::try_from).transpose().in_option("tier")?,
         })
     }
 
-    /// Names the option that is wrong.
+    /// Checks the values for a command line. The error names the option that is wrong.
     pub fn check_options(&self) -> Result<(), Usage> {
-        self.parse().map(drop).map_err(|(option, what)| Usage(format!("--{option}: {what}")))
+        self.parse().map(drop).map_err(OptionError::into_usage)
+    }
+}
+
+/// Combines the limits into the store's retention policy.
+pub fn for_store(ages: MaxAges, max_size: Option<Size>, min_free: Option<FreeSpace>) -> Retention {
+    Retention {
+        rules: ages.0,
+        max_bytes: max_size.map(Size::bytes),
+        min_free: min_free.map(|FreeSpace(free)| free),
     }
 }
 
@@ -71,17 +82,75 @@ impl RetentionParams {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MaxAges(Vec<Rule>);
 
+#[derive(Debug, thiserror::Error)]
+pub enum MaxAgesError {
+    #[error(
+        "`{first}` and `{second}` are both for all tables: keep one, or write \
+         which tables the other is for, as in cpu*={second}"
+    )]
+    TwoForAllTables { first: String, second: String },
+    #[error("`{text}` names no table: write cpu*={age}, or {age} for all")]
+    NoTable { text: String, age: String },
+    #[error("{0}")]
+    Age(String),
+}
+
 impl MaxAges {
-    /// As JSON for the other members of a cluster; null if everything is kept.
+    /// The rules as JSON for the other members of a cluster, or null if everything is kept.
     pub fn export(&self) -> Value {
-        let all: Vec<_> = self.0.iter().map(|rule| (&rule.tables, rule.age)).collect();
-        if all.is_empty() { Value::Null } else { json!(all) }
+        let pairs: Vec<_> = self.0.iter().map(|rule| (&rule.tables, rule.age)).collect();
+        if pairs.is_empty() { Value::Null } else { json!(pairs) }
     }
 
+    /// Reads the result of [`Self::export`].
     pub fn import(value: &Value) -> serde_json::Result<Self> {
-        let all = Option::<Vec<(String, Duration)>>::deserialize(value)?.into_iter().flatten();
-        Ok(Self(all.map(|(tables, age)| Rule { tables, age }).collect()))
+        let pairs = Option::<Vec<(String, Duration)>>::deserialize(value)?.unwrap_or_default();
+        Ok(Self(pairs.into_iter().map(|(tables, age)| Rule { tables, age }).collect()))
     }
+}
+
+impl TryFrom<Vec<String>> for MaxAges {
+    type Error = MaxAgesError;
+
+    /// The first rule that matches applies. So the rules keep their order, except that an age for
+    /// all tables comes last.
+    fn try_from(texts: Vec<String>) -> Result<Self, MaxAgesError> {
+        let mut rules = Vec::new();
+        let mut for_all_tables: Option<(String, Duration)> = None;
+        for text in texts {
+            // Names may have any character, but ages have no `=`.
+            if let Some((tables, age_text)) = text.rsplit_once('=') {
+                let tables = tables.trim().to_owned();
+                if tables.is_empty() {
+                    return Err(MaxAgesError::NoTable { age: age_text.to_owned(), text });
+                }
+                rules.push(Rule { tables, age: age(age_text).map_err(MaxAgesError::Age)? });
+            } else {
+                let age = age(&text).map_err(MaxAgesError::Age)?;
+                if let Some((first, _)) = for_all_tables {
+                    return Err(MaxAgesError::TwoForAllTables { first, second: text });
+                }
+                for_all_tables = Some((text, age));
+            }
+        }
+
+        if let Some((_, age)) = for_all_tables {
+            rules.push(Rule { tables: "*".into(), age });
+        }
+        Ok(Self(rules))
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum SizeError {
+    #[error("`{0}` has no unit: write {0}GB")]
+    SmallNumberWithoutUnit(String),
+    #[error("`{0}` has no unit: write {0}B, or such as 100GB")]
+    LargeNumberWithoutUnit(String),
+    #[error("`{0}` is not a size: write 100GB or 512MiB")]
+    InvalidSize(String),
+    #[error("`{0}` is not an amount of free space: write 1% to 99%, or a size such as 5GB")]
+    InvalidFreeSpace(String),
 }
 
 /// Bytes on disk: `100GB`.
@@ -94,85 +163,45 @@ impl Size {
     }
 }
 
+impl TryFrom<String> for Size {
+    type Error = SizeError;
+
+    fn try_from(text: String) -> Result<Self, SizeError> {
+        require_unit(&text)?;
+        match parse_size(&text) {
+            Some(bytes) if bytes > 0 => Ok(Self(bytes)),
+            _ => Err(SizeError::InvalidSize(text)),
+        }
+    }
+}
+
 /// Free disk space: `10%` or `5GB`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FreeSpace(Free);
 
-/// The store's retention policy.
-pub fn keep(ages: MaxAges, max_size: Option<Size>, min_free: Option<FreeSpace>) -> Retention {
-    Retention {
-        rules: ages.0,
-        max_bytes: max_size.map(|Size(bytes)| bytes),
-        min_free: min_free.map(|FreeSpace(free)| free),
-    }
-}
-
-impl TryFrom<Vec<String>> for MaxAges {
-    type Error = String;
-
-    /// In the order given; an age for all tables comes last, wherever it stands.
-    fn try_from(texts: Vec<String>) -> Result<Self, String> {
-        let (mut rules, mut others) = (Vec::new(), None::<(&str, Rule)>);
-        for text in &texts {
-            // Names may have any character, ages have no `=`.
-            let Some((tables, age)) = text.rsplit_once('=') else {
-                let rule = Rule { tables: "*".into(), age: self::age(text)? };
-                if let Some((other, _)) = others.replace((text, rule)) {
-                    return Err(format!(
-                        "`{other}` and `{text}` are both for all tables: keep one, or write \
-                         which tables the other is for, as in cpu*={text}"
-                    ));
-                }
-                continue;
-            };
-            let tables = tables.trim();
-            if tables.is_empty() {
-                return Err(format!("`{text}` names no table: write cpu*={age}, or {age} for all"));
-            }
-            rules.push(Rule { tables: tables.to_owned(), age: self::age(age)? });
-        }
-        rules.extend(others.map(|(_, rule)| rule));
-        Ok(Self(rules))
-    }
-}
-
-impl TryFrom<String> for Size {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        has_unit(&text)?;
-        let bytes = parse_size(&text).filter(|bytes| *bytes > 0);
-        bytes.map(Self).ok_or_else(|| format!("`{text}` is not a size: write 100GB or 512MiB"))
-    }
-}
-
 impl TryFrom<String> for FreeSpace {
-    type Error = String;
+    type Error = SizeError;
 
-    fn try_from(text: String) -> Result<Self, String> {
-        has_unit(&text)?;
+    fn try_from(text: String) -> Result<Self, SizeError> {
+        require_unit(&text)?;
         let free = match text.trim().strip_suffix('%') {
-            Some(percent) => {
-                let percent =
-                    percent.trim().parse().ok().filter(|percent| (1..100).contains(percent));
-                percent.map(Free::Percent)
-            }
+            Some(number) => match number.trim().parse() {
+                Ok(percent @ 1..=99) => Some(Free::Percent(percent)),
+                _ => None,
+            },
             None => parse_size(&text).map(Free::Bytes),
         };
-        free.map(Self).ok_or_else(|| {
-            format!(
-                "`{text}` is not an amount of free space: write 1% to 99%, or a size such as 5GB"
-            )
-        })
+        free.map(Self).ok_or(SizeError::InvalidFreeSpace(text))
     }
 }
 
-/// Requires a unit, since a limit of a few bytes would delete nearly everything.
-fn has_unit(text: &str) -> Result<(), String> {
+/// Refuses a bare number, since a limit of a few bytes would delete nearly everything. The error
+/// suggests the likely unit.
+fn require_unit(text: &str) -> Result<(), SizeError> {
     let text = text.trim();
     match text.parse::<u64>() {
-        Ok(1..=9_999) => Err(format!("`{text}` has no unit: write {text}GB")),
-        Ok(10_000..) => Err(format!("`{text}` has no unit: write {text}B, or such as 100GB")),
+        Ok(1..=9_999) => Err(SizeError::SmallNumberWithoutUnit(text.to_owned())),
+        Ok(10_000..) => Err(SizeError::LargeNumberWithoutUnit(text.to_owned())),
         _ => Ok(()),
     }
 }
@@ -183,8 +212,9 @@ pub fn age(text: &str) -> Result<Duration, String> {
     if text.parse::<f64>().is_ok() {
         return Err(format!("`{text}` has no unit: write {text}d for days, or h, w, y"));
     }
-    let number = text.strip_suffix('m').filter(|number| number.parse::<f64>().is_ok());
-    if let Some(number) = number {
+    if let Some(number) = text.strip_suffix('m')
+        && number.parse::<f64>().is_ok()
+    {
         return Err(format!(
             "`{text}` may be minutes or months: write {number}min, or days as 30d"
         ));
@@ -202,22 +232,24 @@ mod tests {
 
     fn ages(texts: &[&str]) -> Result<MaxAges, String> {
         MaxAges::try_from(texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>())
+            .map_err(|error| error.to_string())
     }
 
     #[test]
     fn the_first_rule_that_fits_counts_and_a_plain_age_comes_last() {
-        let keep = keep(ages(&["30d", "cpu*=7d", "cpu0=1h", "a=b=2w"]).unwrap(), None, None);
+        let keep = for_store(ages(&["30d", "cpu*=7d", "cpu0=1h", "a=b=2w"]).unwrap(), None, None);
         let days = |days: u64| Some(Duration::from_secs(days * 86_400));
         for (table, age) in [("cpu0", days(7)), ("a=b", days(14)), ("weather", days(30))] {
             assert_eq!(keep.age(table), age, "{table}");
         }
-        assert_eq!(self::keep(MaxAges::default(), None, None), Retention::default());
+        assert_eq!(for_store(MaxAges::default(), None, None), Retention::default());
     }
 
     #[test]
     fn sizes_and_free_space_are_parsed() {
-        let size = |text: &str| Size::try_from(text.to_owned());
-        let free_space = |text: &str| FreeSpace::try_from(text.to_owned());
+        let size = |text: &str| Size::try_from(text.to_owned()).map_err(|error| error.to_string());
+        let free_space =
+            |text: &str| FreeSpace::try_from(text.to_owned()).map_err(|error| error.to_string());
         assert_eq!(size("100GB"), Ok(Size(100_000_000_000)));
         assert_eq!(free_space("10%"), Ok(FreeSpace(Free::Percent(10))));
         assert_eq!(free_space("5GB"), Ok(FreeSpace(Free::Bytes(5_000_000_000))));

@@ -1,4 +1,7 @@
-//! Rules for the rows of a recording.
+//! The rules of `--rules`, which validate and correct rows before they are stored. They are not the
+//! rules of alerts.
+//!
+//! This file loads them, passes them between processes, and reports what they have done.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,36 +14,40 @@ use tidewire_rules::{Count, RuleEngine, Rules, RulesError};
 use tidewire_server::Metric;
 use tidewire_store::{Store, TableName};
 
+use crate::base::neighbour::label;
 use crate::kinds::kind::ParamMap;
 
 /// The active rules, if there are any.
 #[derive(Clone, Default)]
 pub struct RowRules(Option<Arc<RuleEngine>>);
 
-/// A file of rules with the files that it names, for the other members of a cluster; null without one.
+/// Packs a file of rules with the files that it names, for another process: a JSON object from file
+/// name to Base64. It is null without a file.
 pub fn export(file: Option<&PathBuf>) -> anyhow::Result<Value> {
     let Some(file) = file else { return Ok(Value::Null) };
-    Ok(Rules::bundle(file)?
-        .into_iter()
-        .map(|(name, bytes)| (name, BASE64_STANDARD.encode(bytes)))
-        .collect())
+    let bundle = Rules::bundle(file)?;
+    Ok(bundle.into_iter().map(|(name, bytes)| (name, BASE64_STANDARD.encode(bytes))).collect())
 }
 
 impl RowRules {
-    /// The rules of an [`export`]. Their files are written into a folder.
+    /// Unpacks the result of [`export`] into `folder`, and loads the rules from there.
     pub fn import(value: &Value, folder: &Path) -> anyhow::Result<Self> {
         let Some(files) = value.as_object() else { return Ok(Self::default()) };
-        let file = |(name, text): (&String, &Value)| {
-            Ok((name.clone(), BASE64_STANDARD.decode(text.as_str().unwrap_or_default())?))
-        };
-        let rules =
-            Rules::unbundle(&files.iter().map(file).collect::<anyhow::Result<_>>()?, folder)?;
-        Ok(Self(Some(Arc::new(RuleEngine::new(&rules)))))
+        let decoded = files.iter().map(|(name, text)| {
+            let bytes = BASE64_STANDARD.decode(text.as_str().unwrap_or_default())?;
+            Ok((name.clone(), bytes))
+        });
+        let bundle = decoded.collect::<anyhow::Result<_>>()?;
+        Ok(Self::new(&Rules::unbundle(&bundle, folder)?))
     }
 
     pub fn load(file: Option<&PathBuf>) -> anyhow::Result<Self> {
-        let rules = file.map(Path::new).map(Rules::load).transpose()?;
-        Ok(Self(rules.map(|rules| Arc::new(RuleEngine::new(&rules)))))
+        let Some(file) = file else { return Ok(Self::default()) };
+        Ok(Self::new(&Rules::load(file.as_path())?))
+    }
+
+    fn new(rules: &Rules) -> Self {
+        Self(Some(Arc::new(RuleEngine::new(rules))))
     }
 
     /// Applies the rules to all later writes of a store.
@@ -64,32 +71,40 @@ impl RowRules {
         self.counts().iter().map(|count| count.failed).sum()
     }
 
-    /// Their counts as metrics for `/metrics`.
-    pub fn figures(&self) -> Vec<Metric> {
-        let figure = |count: Count| {
-            let of = |name, help, value: u64| {
-                let labels = vec![("rule".to_owned(), count.rule.clone())];
-                Metric { name, help, labels, value: value as f64 }
+    /// The counts of each rule, for `/metrics`.
+    pub fn metrics(&self) -> Vec<Metric> {
+        let mut metrics = Vec::new();
+        for count in self.counts() {
+            let metric = |name, help, value: u64| Metric {
+                name,
+                help,
+                labels: vec![label("rule", &count.rule)],
+                value: value as f64,
             };
-            [
-                of("rule_changed_total", "Rows that a rule has changed", count.changed),
-                of("rule_failed_total", "Rows that failed a rule", count.failed),
-            ]
-        };
-        self.counts().into_iter().flat_map(figure).collect()
+            metrics.extend([
+                metric("rule_changed_total", "Rows that a rule has changed", count.changed),
+                metric("rule_failed_total", "Rows that failed a rule", count.failed),
+            ]);
+        }
+        metrics
     }
 
-    /// Their counts for a node's report; null without rules.
+    /// The counts of each rule for a node's report, or null without rules.
     pub fn details(&self) -> Value {
-        self.0.as_ref().map_or(Value::Null, |_| self.counts().iter().map(object).collect())
+        match &self.0 {
+            Some(engine) => engine.counts().iter().map(object).collect(),
+            None => Value::Null,
+        }
     }
 }
 
+/// The counts of one rule as JSON.
 pub fn object(count: &Count) -> Value {
     json!({ "rule": count.rule, "changed": count.changed, "failed": count.failed })
 }
 
-/// The errors in the file that a node's `rules` names. An unreadable file may exist on the node's host.
+/// The errors in the file that a node's `rules` names. An unreadable file may exist on the node's
+/// host.
 pub fn check_file(params: &ParamMap) -> Vec<Problem> {
     match params.get("rules").and_then(Value::as_str).map(Path::new).map(Rules::load) {
         Some(Err(RulesError::Invalid { problems })) => problems,

@@ -1,7 +1,13 @@
-//! Retention, rollups, rules, event tables and sharding, which are the same on all recorders of a cluster.
+//! The settings that are the same on all recorders of a cluster: retention, rollups, rules, event
+//! tables and sharding.
 //!
-//! Each has a version, and the highest version wins. A recorder creates a new version when it founds the cluster, or is started with other
-//! options than the last time. See `docs/concepts/replication.md`.
+//! A recorder's "options" are what it was started with, and the "settings" are what the cluster has
+//! agreed on. Both are JSON values under the option's name, where null means not given.
+//!
+//! Settings spread by gossip. Each has a version, and the highest version wins. A recorder creates
+//! a new version when it founds the cluster, or is started with other options than the last time.
+//! `keep` gets extra care throughout, since a wrong value deletes rows. See
+//! `docs/concepts/replication.md`.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -29,28 +35,60 @@ const KEEP: &str = "keep";
 const ROLLUP: &str = "rollup";
 const RULES: &str = "rules";
 
+/// The version of a value that was one recorder's own before the cluster had any. Every deliberate
+/// change outranks it.
+const UNVERSIONED: i64 = 0;
+
+/// The options that a recorder was started with, apart from those of sharding.
+pub struct OwnOptions<'a> {
+    pub keep: MaxAges,
+    pub rollups: Rollups,
+    pub rules_file: Option<&'a PathBuf>,
+    /// The rules that were loaded from `rules_file`.
+    pub rules: RowRules,
+    pub events: Vec<String>,
+}
+
+impl OwnOptions<'_> {
+    fn export(&self, replication: &ClusterParams) -> anyhow::Result<BTreeMap<String, Value>> {
+        let events = if self.events.is_empty() { Value::Null } else { self.events.clone().into() };
+        let mut options = vec![
+            (EVENTS, events),
+            (KEEP, self.keep.export()),
+            (ROLLUP, self.rollups.export()),
+            (RULES, rules::export(self.rules_file)?),
+        ];
+        options.extend(replication.sharding()?.export());
+        Ok(options.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+    }
+}
+
 /// The settings that a recorder runs with.
-pub struct Settings {
+pub struct RecorderSettings {
     keep: MaxAges,
     pub rollups: Rollups,
     pub rules: RowRules,
     /// Patterns of event tables.
     pub events: Vec<String>,
-    shared: Option<Arc<Shared>>,
+    /// A recorder without a cluster has none.
+    shared: Option<Arc<ClusterSettings>>,
 }
 
 /// A recorder's view of its cluster's settings.
-struct Shared {
+struct ClusterSettings {
     file: PathBuf,
     stored: Mutex<Stored>,
-    /// The values that it was started with, of the settings whose change needs a restart.
+    /// The values that the recording was opened with, for the settings that cannot change while it
+    /// is open.
     running: BTreeMap<String, Value>,
 }
 
+/// The content of `cluster/settings.json` in the recording.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Stored {
+    /// The cluster's settings, as far as this recorder knows them.
     cluster: Versions,
-    /// This recorder's options at its last start. Null: not given.
+    /// This recorder's options at its last start.
     options: BTreeMap<String, Value>,
 }
 
@@ -58,146 +96,197 @@ type Versions = BTreeMap<String, Versioned>;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Versioned {
-    /// When it was set, in ns since the Unix epoch. 0: it was one recorder's own, before the cluster had any.
+    /// When the value was set, in ns since the Unix epoch, or [`UNVERSIONED`].
     version: i64,
     value: Value,
 }
 
 /// A recorder's relation to its cluster when it starts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Role {
+enum Membership {
+    /// The recorder starts a new cluster.
     Founder,
+    /// The recorder enters an existing cluster for the first time.
     Joiner,
+    /// The recorder has been in the cluster before.
     Member,
 }
 
+impl Membership {
+    fn of(dir: &Path, replication: &ClusterParams) -> Self {
+        if Cluster::is_member(dir) {
+            Self::Member
+        } else if replication.joins() {
+            Self::Joiner
+        } else {
+            Self::Founder
+        }
+    }
+}
+
 impl Stored {
-    /// Merges the options of this start.
-    fn start(&mut self, options: BTreeMap<String, Value>, role: Role, now: i64) {
+    /// Reads the file. Its content counts only for a recorder that is a member already.
+    fn load(file: &Path, membership: Membership) -> anyhow::Result<Self> {
+        match std::fs::read(file) {
+            Ok(bytes) if membership == Membership::Member => {
+                json::decode(&bytes).map_err(anyhow::Error::msg)
+            }
+            Ok(_) => Ok(Self::default()),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::default()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Merges the options of this start into the cluster's settings.
+    fn start(&mut self, options: BTreeMap<String, Value>, membership: Membership, now: i64) {
         for (name, value) in &options {
-            let current = self.cluster.get(name);
-            let version = match self.options.get(name) {
-                Some(before) if before == value => continue,
-                // Omitting an option that was overridden changes nothing.
-                Some(before)
-                    if value.is_null() && current.is_some_and(|it| it.value != *before) =>
-                {
-                    continue;
-                }
-                Some(_) => now.max(current.map_or(0, |it| it.version + 1)),
-                // A joining recorder must not delete the rows of the whole cluster.
-                None if role == Role::Joiner && name == KEEP => continue,
-                None if role == Role::Founder && !value.is_null() => now,
-                None => 0,
-            };
-            self.cluster.insert(name.clone(), Versioned { version, value: value.clone() });
+            if let Some(version) = self.version_for(name, value, membership, now) {
+                self.cluster.insert(name.clone(), Versioned { version, value: value.clone() });
+            }
         }
         self.options = options;
     }
 
+    /// The version with which an option of this start becomes a setting, or `None` if it leaves the
+    /// setting alone.
+    fn version_for(
+        &self,
+        name: &str,
+        value: &Value,
+        membership: Membership,
+        now: i64,
+    ) -> Option<i64> {
+        let Some(previous) = self.options.get(name) else {
+            // This is the first start, or the first with a release that shares this option.
+            return match membership {
+                // A joining recorder must not delete the rows of the whole cluster.
+                Membership::Joiner if name == KEEP => None,
+                Membership::Founder if !value.is_null() => Some(now),
+                _ => Some(UNVERSIONED),
+            };
+        };
+        if previous == value {
+            return None;
+        }
+
+        // Omitting an option that was overridden changes nothing.
+        let current = self.cluster.get(name);
+        let was_overridden = current.is_some_and(|setting| setting.value != *previous);
+        if value.is_null() && was_overridden {
+            return None;
+        }
+
+        // The change must win even if this recorder's clock is behind.
+        let next_version = current.map_or(UNVERSIONED, |setting| setting.version + 1);
+        Some(now.max(next_version))
+    }
+
+    /// Adopts those settings of another recorder that win over ours.
     fn merge(&mut self, other: Versions) {
         for (name, theirs) in other {
-            let wins =
-                self.cluster.get(&name).is_none_or(|own| match (own.version, theirs.version) {
-                    // Unversioned retentions that differ both stay, since either may be the one that keeps rows.
-                    (0, 0) if name == KEEP => false,
-                    _ => theirs.rank() > own.rank(),
-                });
-            if wins {
+            if self.cluster.get(&name).is_none_or(|ours| theirs.wins_over(ours, &name)) {
                 self.cluster.insert(name, theirs);
             }
         }
     }
 
-    /// `None` if no recorder has ever had such an option, so that a restored cluster keeps the sharding of its map.
+    /// Returns `None` if no recorder has ever had such an option, so that a restored cluster keeps
+    /// the sharding of its map.
     fn sharding(&self) -> Option<Sharding> {
-        let mut all = sharding::NAMES.iter().filter_map(|name| self.cluster.get(*name));
-        all.find(|it| it.version > 0 || !it.value.is_null())?;
-        sharding::import(|name| self.cluster.get(name).map_or(&Value::Null, |it| &it.value))
+        let mut settings = sharding::NAMES.iter().filter_map(|name| self.cluster.get(*name));
+        let was_ever_set =
+            settings.any(|setting| setting.version > UNVERSIONED || !setting.value.is_null());
+        if !was_ever_set {
+            return None;
+        }
+        sharding::import(|name| {
+            self.cluster.get(name).map_or(&Value::Null, |setting| &setting.value)
+        })
     }
 
+    /// The value that applies for each option: the cluster's if it has one, else this recorder's.
     fn effective(&self) -> BTreeMap<String, Value> {
-        let value = |(name, own): (&String, &Value)| {
-            (name.clone(), self.cluster.get(name).map_or(own, |it| &it.value).clone())
-        };
-        self.options.iter().map(value).collect()
+        let mut values = self.options.clone();
+        for (name, value) in &mut values {
+            if let Some(setting) = self.cluster.get(name) {
+                value.clone_from(&setting.value);
+            }
+        }
+        values
     }
 }
 
 impl Versioned {
+    fn wins_over(&self, other: &Self, name: &str) -> bool {
+        // Unversioned retentions that differ both stay, since either may be the one that keeps
+        // rows.
+        if name == KEEP && self.version == UNVERSIONED && other.version == UNVERSIONED {
+            return false;
+        }
+        self.rank() > other.rank()
+    }
+
+    /// At equal versions a given value beats null, and then the text decides, so that all recorders
+    /// pick the same winner.
     fn rank(&self) -> (i64, bool, String) {
         (self.version, !self.value.is_null(), self.value.to_string())
     }
 }
 
-impl Settings {
-    /// The settings for the open recording in a folder: a recorder's own options, or those of its cluster.
+impl RecorderSettings {
+    /// The settings for the open recording in a folder: a recorder's own options, or those of its
+    /// cluster.
     pub fn resolve(
         dir: &Path,
         replication: &ClusterParams,
-        keep: MaxAges,
-        rollups: Rollups,
-        (rules_file, rules): (Option<&PathBuf>, RowRules),
-        events: Vec<String>,
+        own_options: OwnOptions,
     ) -> anyhow::Result<Self> {
         if replication.is_alone() {
+            let OwnOptions { keep, rollups, rules, events, .. } = own_options;
             return Ok(Self { keep, rollups, rules, events, shared: None });
         }
-        let options = [
-            (EVENTS, if events.is_empty() { Value::Null } else { events.into() }),
-            (KEEP, keep.export()),
-            (ROLLUP, rollups.export()),
-            (RULES, rules::export(rules_file)?),
-        ];
-        let shards = replication.sharding().map_err(|(_, what)| anyhow::Error::msg(what))?;
-        let options = options.into_iter().chain(shards.export());
-        let role = match (Cluster::is_member(dir), replication.joins()) {
-            (true, _) => Role::Member,
-            (false, true) => Role::Joiner,
-            (false, false) => Role::Founder,
-        };
-        let file = dir.join("cluster").join("settings.json");
-        let unreadable = || {
+
+        let options = own_options.export(replication)?;
+        let membership = Membership::of(dir, replication);
+        let cluster_dir = dir.join("cluster");
+        let file = cluster_dir.join("settings.json");
+        let mut stored = Stored::load(&file, membership).with_context(|| {
             format!(
                 "cannot read {}; without it this recorder adopts the cluster's settings",
                 file.display()
             )
-        };
-        let mut stored = match std::fs::read(&file) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Stored::default(),
-            Ok(_) if role != Role::Member => Stored::default(),
-            bytes => json::decode(&bytes.with_context(unreadable)?)
-                .map_err(anyhow::Error::msg)
-                .with_context(unreadable)?,
-        };
-        stored.start(
-            options.map(|(name, value)| (name.to_owned(), value)).collect(),
-            role,
-            now_ns(),
-        );
+        })?;
+        stored.start(options, membership, now_ns());
+
         let mut running = stored.effective();
-        for (name, _) in
-            stored.options.iter().filter(|(name, own)| !own.is_null() && running[*name] != **own)
-        {
-            tracing::warn!(
-                "--{name} is ignored: the cluster has a different value; to change it cluster-wide, restart one recorder with a changed --{name}"
-            );
+        for (name, option) in &stored.options {
+            if !option.is_null() && running[name] != *option {
+                tracing::warn!(
+                    "--{name} is ignored: the cluster has a different value; to change it cluster-wide, restart one recorder with a changed --{name}"
+                );
+            }
         }
-        let rules = match running[RULES] == stored.options[RULES] {
-            true => rules,
-            false => RowRules::import(&running[RULES], &dir.join("cluster").join(RULES))?,
+
+        let rules = if running[RULES] == stored.options[RULES] {
+            own_options.rules
+        } else {
+            RowRules::import(&running[RULES], &cluster_dir.join(RULES))?
         };
-        let (keep, rollups) =
-            (MaxAges::import(&running[KEEP])?, Rollups::import(&running[ROLLUP])?);
+        let keep = MaxAges::import(&running[KEEP])?;
+        let rollups = Rollups::import(&running[ROLLUP])?;
         let events = Option::<Vec<String>>::deserialize(&running[EVENTS])?.unwrap_or_default();
+
+        // The sharding changes while the recording is open, so it never makes the settings
+        // outdated.
         running.retain(|name, _| !sharding::NAMES.contains(&name.as_str()));
-        let shared = Shared { file, stored: Mutex::new(stored), running };
+        let shared = ClusterSettings { file, stored: Mutex::new(stored), running };
         shared
             .save(&shared.stored.lock())
             .with_context(|| format!("cannot write {}", shared.file.display()))?;
         Ok(Self { keep, rollups, rules, events, shared: Some(shared.into()) })
     }
 
+    /// The handle through which the cluster exchanges the settings.
     pub fn gossip(&self) -> Option<Arc<dyn Gossip>> {
         self.shared.clone().map(|shared| shared as Arc<dyn Gossip>)
     }
@@ -210,12 +299,10 @@ impl Settings {
 
     /// Whether the cluster's settings have changed, so that the recorder must reopen its recording.
     pub fn are_outdated(&self) -> bool {
-        self.shared.as_ref().is_some_and(|shared| {
-            let stored = shared.stored.lock();
-            stored
-                .cluster
-                .iter()
-                .any(|(name, it)| shared.running.get(name).is_some_and(|own| *own != it.value))
+        let Some(shared) = &self.shared else { return false };
+        let stored = shared.stored.lock();
+        stored.cluster.iter().any(|(name, setting)| {
+            shared.running.get(name).is_some_and(|running| *running != setting.value)
         })
     }
 
@@ -225,26 +312,31 @@ impl Settings {
     }
 }
 
-impl Shared {
+impl ClusterSettings {
     fn save(&self, stored: &Stored) -> std::io::Result<()> {
         make_root(&OsFiles, self.file.parent().unwrap_or(&self.file))?;
         replace(&OsFiles, &self.file, &json::encode(stored))
     }
 }
 
-impl Gossip for Shared {
+impl Gossip for ClusterSettings {
     fn state(&self) -> Result<Vec<u8>, String> {
         serde_json::to_vec(&self.stored.lock().cluster).map_err(|error| error.to_string())
     }
 
     fn merge(&self, other: &[u8]) -> Result<(), String> {
         let other: Versions = serde_json::from_slice(other).map_err(|error| error.to_string())?;
-        let (mut stored, theirs) = (self.stored.lock(), other.get(KEEP).cloned());
+        let their_keep = other.get(KEEP).cloned();
+
+        // The merge works on a copy, so that a change takes effect only once it is on disk.
+        let mut stored = self.stored.lock();
         let mut merged = stored.clone();
         merged.merge(other);
-        if theirs
-            .zip(merged.cluster.get(KEEP))
-            .is_some_and(|(theirs, own)| own.version == 0 && theirs != *own)
+
+        if let Some(theirs) = their_keep
+            && let Some(ours) = merged.cluster.get(KEEP)
+            && ours.version == UNVERSIONED
+            && theirs != *ours
         {
             tracing::warn!(
                 "the recorders differ in --keep: restart one with a changed --keep, which then applies to all"
@@ -264,9 +356,9 @@ mod tests {
 
     use super::*;
 
-    fn started(role: Role, keep: Value, rollup: Value) -> Stored {
+    fn started(membership: Membership, keep: Value, rollup: Value) -> Stored {
         let mut stored = Stored::default();
-        stored.start([(KEEP.into(), keep), (ROLLUP.into(), rollup)].into(), role, 100);
+        stored.start([(KEEP.into(), keep), (ROLLUP.into(), rollup)].into(), membership, 100);
         stored
     }
 
@@ -278,8 +370,8 @@ mod tests {
     #[test]
     fn a_joiner_takes_the_retention_of_the_cluster_and_never_sets_it() {
         for own in [Value::Null, json!("30d")] {
-            let mut founder = started(Role::Founder, own.clone(), Value::Null);
-            let mut joiner = started(Role::Joiner, json!("1h"), json!("1m"));
+            let mut founder = started(Membership::Founder, own.clone(), Value::Null);
+            let mut joiner = started(Membership::Joiner, json!("1h"), json!("1m"));
             exchange(&mut founder, &mut joiner);
             let expected = [(KEEP.into(), own), (ROLLUP.into(), json!("1m"))].into();
             assert_eq!(
@@ -290,7 +382,7 @@ mod tests {
             let before = joiner.cluster[KEEP].clone();
             joiner.start(
                 [(KEEP.into(), Value::Null), (ROLLUP.into(), json!("1m"))].into(),
-                Role::Member,
+                Membership::Member,
                 200,
             );
             assert_eq!(joiner.cluster[KEEP], before);
@@ -300,25 +392,25 @@ mod tests {
     #[test]
     fn a_changed_option_counts_for_all_also_with_a_slow_clock() {
         let (mut a, mut b) = (
-            started(Role::Founder, json!("7d"), Value::Null),
-            started(Role::Joiner, Value::Null, Value::Null),
+            started(Membership::Founder, json!("7d"), Value::Null),
+            started(Membership::Joiner, Value::Null, Value::Null),
         );
         exchange(&mut a, &mut b);
         b.start(
             [(KEEP.into(), json!("30d")), (ROLLUP.into(), Value::Null)].into(),
-            Role::Member,
+            Membership::Member,
             5,
         );
         exchange(&mut a, &mut b);
-        a.start(a.options.clone(), Role::Member, 300);
+        a.start(a.options.clone(), Membership::Member, 300);
         assert_eq!([&a.effective()[KEEP], &b.effective()[KEEP]], [&json!("30d"); 2]);
     }
 
     #[test]
     fn an_upgrade_spreads_no_retention() {
         let (mut a, mut b) = (
-            started(Role::Member, json!("1d"), Value::Null),
-            started(Role::Member, Value::Null, Value::Null),
+            started(Membership::Member, json!("1d"), Value::Null),
+            started(Membership::Member, Value::Null, Value::Null),
         );
         exchange(&mut a, &mut b);
         assert_eq!([&a.effective()[KEEP], &b.effective()[KEEP]], [&json!("1d"), &Value::Null]);

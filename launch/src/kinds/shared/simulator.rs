@@ -1,4 +1,5 @@
-//! What the simulators and the CSV player share.
+//! What the simulators and the CSV player share: the options for injected faults, joining the bus,
+//! and the report of what they have written.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use tidewire_bus::Participant;
 use tidewire_sim::{Stats, Wiring};
 
 use crate::base::{Counts, NodeSpec, Report, TopicReport, bus, time};
-use crate::kinds::kind::Hooks;
+use crate::kinds::kind::KindHooks;
 use crate::kinds::params;
 
 params::declare! {
@@ -32,7 +33,7 @@ pub struct Faults {
     /// Faults to inject, comma-separated; `none` for none [default: depends on the simulator]
     #[arg(long = "faults", value_delimiter = ',', value_name = "KIND")]
     #[serde(serialize_with = "without_none")]
-    kinds: Option<Vec<Fault>>,
+    kinds: Option<Vec<FaultKind>>,
     /// Seconds before the first fault
     #[arg(long = "first-fault", default_value_t = 15.0, value_name = "S", value_parser = time::float_seconds)]
     first_s: f64,
@@ -44,7 +45,7 @@ pub struct Faults {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[value(rename_all = "snake_case")]
 #[serde(rename_all = "snake_case")]
-enum Fault {
+enum FaultKind {
     None,
     Bearing,
     StuckCurrent,
@@ -55,14 +56,19 @@ enum Fault {
     StaleFeed,
 }
 
-fn without_none<S: Serializer>(kinds: &Option<Vec<Fault>>, to: S) -> Result<S::Ok, S::Error> {
-    let kinds =
-        kinds.as_ref().map(|all| all.iter().filter(|it| **it != Fault::None).collect::<Vec<_>>());
+/// Turns `--faults none` into an empty list. Without the option the result is null, which leaves
+/// the simulator its default faults.
+fn without_none<S: Serializer>(kinds: &Option<Vec<FaultKind>>, to: S) -> Result<S::Ok, S::Error> {
+    let mut kinds = kinds.clone();
+    if let Some(kinds) = &mut kinds {
+        kinds.retain(|kind| *kind != FaultKind::None);
+    }
     kinds.serialize(to)
 }
 
-pub const HOOKS: Hooks =
-    Hooks { defaults: |launch, params| launch.default_point(params), ..Hooks::NONE };
+/// In a launch file, a source's collection point is its full name by default.
+pub const HOOKS: KindHooks =
+    KindHooks { defaults: |launch, params| launch.default_point(params), ..KindHooks::NONE };
 
 /// Joins the bus and has `counts` report what the source writes.
 pub fn connect(spec: &NodeSpec, counts: &Counts) -> anyhow::Result<(Participant, Wiring, Stats)> {
@@ -71,6 +77,7 @@ pub fn connect(spec: &NodeSpec, counts: &Counts) -> anyhow::Result<(Participant,
         remap: spec.remap.clone(),
         profile: bus::profile(spec.qos.as_deref())?,
         wait_for: spec.wait_for.clone(),
+        // Zero selects the default time to wait for those readers.
         patience: Duration::ZERO,
     };
     let stats = Stats::default();
@@ -82,8 +89,8 @@ pub fn connect(spec: &NodeSpec, counts: &Counts) -> anyhow::Result<(Participant,
 }
 
 fn report(stats: &Stats) -> Report {
-    let topics = stats.topics().into_iter().map(|t| {
-        let tidewire_sim::TopicCount { topic, written, refused, unread } = t;
+    let topics = stats.topics().into_iter().map(|count| {
+        let tidewire_sim::TopicCount { topic, written, refused, unread } = count;
         (topic, TopicReport { written, refused, unread, ..TopicReport::default() })
     });
     Report { ready: stats.is_ready(), topics: topics.collect(), ..Report::default() }

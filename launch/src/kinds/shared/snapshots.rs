@@ -1,4 +1,5 @@
-//! The snapshots of a recording as JSON, for `info`, `incident show` and the dashboard.
+//! Describes the snapshots of a recording for `info`, `incident show` and the dashboard. A snapshot
+//! is the stretch of samples that a recorder in snapshot mode has written on a trigger.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -11,16 +12,18 @@ use crate::base::output;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
-/// The snapshots that overlap an incident's times, and were taken at the site of its collection point.
+/// The snapshots that overlap an incident's times, and were taken at the site of its collection
+/// point.
 pub fn of_incident(
     dir: &Path,
     point: &str,
     times: &RangeInclusive<i64>,
 ) -> Result<Vec<Snapshot>, StoreError> {
-    let all = snapshots::finished(dir)?;
-    Ok(snapshots::around(&all, point, times).into_iter().cloned().collect())
+    let finished = snapshots::finished(dir)?;
+    Ok(snapshots::around(&finished, point, times).into_iter().cloned().collect())
 }
 
+/// A snapshot of the recording in `dir` as JSON.
 pub fn object(snapshot: &Snapshot, dir: &Path) -> Value {
     let topics = snapshot.topics.iter().map(|(topic, extent)| {
         json!({ "topic": topic, "samples": extent.samples, "bytes": extent.bytes })
@@ -40,9 +43,11 @@ pub fn object(snapshot: &Snapshot, dir: &Path) -> Value {
     })
 }
 
-/// The command that shows a snapshot's time in Rerun. Unlike a replay, it publishes nothing that a robot could receive.
+/// The command that shows a snapshot's time in Rerun. Unlike a replay, it publishes nothing that a
+/// robot could receive.
 pub fn view_command(snapshot: &Snapshot, dir: &Path) -> String {
-    // Whole seconds, with one to spare at the start: a sample is written a little before it is received.
+    // The range is in whole seconds, with one to spare at the start: a sample is written a little
+    // before it is received.
     let from = snapshot.start_ns.div_euclid(NANOS_PER_SECOND) - 1;
     let to = snapshot.end_ns.div_euclid(NANOS_PER_SECOND) + 1;
     let dir = output::shell_word(&dir.to_string_lossy());

@@ -1,4 +1,5 @@
-//! Tiering: where a recorder moves old data.
+//! Parses a recorder's parameter `tier`, and starts the task that moves old data there. A tier is a
+//! folder or bucket that holds the data as Parquet files, which queries still read.
 
 use std::sync::Arc;
 
@@ -25,51 +26,60 @@ struct MapForm {
 
 const EXAMPLE: &str = "write s3://plant/line1=30d or /mnt/archive=30d";
 
+#[derive(Debug, thiserror::Error)]
+pub enum TierParamError {
+    #[error("{0}; write {{to: \"s3://plant/line1\", after: 30d}}")]
+    InvalidMap(serde_json::Error),
+    #[error("`{0}` has no age: {EXAMPLE}")]
+    NoAge(String),
+    #[error("the tier has no destination: {EXAMPLE}")]
+    NoDestination,
+    #[error("{0}")]
+    Age(String),
+}
+
 /// Moves old data until the result is dropped.
 pub fn start(tier: Option<Tier>, store: &Arc<Store>) -> anyhow::Result<Option<Mover>> {
-    // Retention still applies to data that was moved earlier.
+    // The mover also runs without a tier if data was moved earlier, since retention still applies
+    // to that.
     if tier.is_none() && Manifest::all(store.dir())?.is_empty() {
         return Ok(None);
     }
+
     let mut policy = tier.map(|Tier(policy)| policy);
     // Recorders may share a location. Other tools must not read their copies as one table.
-    if let Some((policy, node)) = policy.as_mut().zip(Cluster::node_id(store.dir())?) {
+    if let Some(node) = Cluster::node_id(store.dir())?
+        && let Some(policy) = &mut policy
+    {
         policy.to = format!("{}/recorder={node}", policy.to.trim_end_matches('/'));
     }
-    let moving = Mover::start(store.clone(), policy);
-    moving.map(Some).context("cannot move old rows")
-}
-
-impl TryFrom<String> for Tier {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        // Names may have any character, ages have no `=`.
-        let (to, after) =
-            text.rsplit_once('=').ok_or_else(|| format!("`{text}` has no age: {EXAMPLE}"))?;
-        wanted(to, after)
-    }
+    let mover = Mover::start(store.clone(), policy);
+    mover.map(Some).context("cannot move old rows")
 }
 
 impl TryFrom<Value> for Tier {
-    type Error = String;
+    type Error = TierParamError;
 
-    fn try_from(value: Value) -> Result<Self, String> {
+    fn try_from(value: Value) -> Result<Self, TierParamError> {
         if let Value::String(text) = value {
-            return text.try_into();
+            // Names may have any character, but ages have no `=`.
+            let Some((to, after)) = text.rsplit_once('=') else {
+                return Err(TierParamError::NoAge(text));
+            };
+            return parse_parts(to, after);
         }
-        let map: MapForm = serde_json::from_value(value)
-            .map_err(|error| format!("{error}; write {{to: \"s3://plant/line1\", after: 30d}}"))?;
-        wanted(&map.to, &map.after)
+        let map: MapForm = serde_json::from_value(value).map_err(TierParamError::InvalidMap)?;
+        parse_parts(&map.to, &map.after)
     }
 }
 
-fn wanted(to: &str, after: &str) -> Result<Tier, String> {
+fn parse_parts(to: &str, after: &str) -> Result<Tier, TierParamError> {
     let to = to.trim();
     if to.is_empty() {
-        return Err(format!("the tier has no destination: {EXAMPLE}"));
+        return Err(TierParamError::NoDestination);
     }
-    Ok(Tier(TieringPolicy { to: to.to_owned(), after: retention::age(after)? }))
+    let after = retention::age(after).map_err(TierParamError::Age)?;
+    Ok(Tier(TieringPolicy { to: to.to_owned(), after }))
 }
 
 #[cfg(test)]
@@ -80,7 +90,7 @@ mod tests {
 
     #[test]
     fn a_line_and_a_map_say_the_same() {
-        let read = Tier::try_from;
+        let read = |value: Value| Tier::try_from(value).map_err(|error| error.to_string());
         let map = read(json!({"to": "s3://plant/a=b", "after": "30d"}));
         assert_eq!(read(json!("s3://plant/a=b=30d")), map);
         assert_eq!(map.unwrap().0.after.as_secs(), 30 * 86_400);

@@ -15,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_p
 use tidewire_bus::BACKEND_VARIABLE;
 
 use super::Event;
-use crate::base::control::{self, How, ToNode};
+use crate::base::control::{self, StopMode, ToNode};
 use crate::up::plan::Program;
 use crate::up::program_domain;
 use crate::up::protocol::{End, HostConfig, Start};
@@ -172,7 +172,7 @@ impl Process {
 
     pub fn stop(&mut self) {
         self.stop_requested = true;
-        if self.send(&ToNode::Stop(How::Drain)).is_none() {
+        if self.send(&ToNode::Stop(StopMode::Drain)).is_none() {
             self.signal(Signal::TERM);
         }
     }

@@ -26,7 +26,7 @@ use super::plan::{Plan, Program};
 use super::protocol::{HostEvent, Management, Request, Start};
 use crate::base::control::{self, FromNode, ToNode};
 use crate::base::neighbour::Neighbourhood;
-use crate::kinds::kind::{Phase, Role};
+use crate::kinds::kind::{NodeRole, StopPhase};
 
 pub use self::hosts::Host;
 pub use self::node::{Node, State};
@@ -190,7 +190,8 @@ impl Supervisor {
 
     /// Whether some source still works: a graph whose sources all ended is done.
     pub fn has_sources(&self) -> bool {
-        let mut sources = self.nodes.iter().filter(|n| n.plan.phase == Phase::Source).peekable();
+        let mut sources =
+            self.nodes.iter().filter(|n| n.plan.phase == StopPhase::Source).peekable();
         sources.peek().is_none() || sources.any(|n| !matches!(n.state, State::Done | State::Failed))
     }
 
@@ -322,9 +323,9 @@ impl Supervisor {
                 let node = &self.nodes[index].plan;
                 // Rows of windows carry the time of their window, so their age is not a latency.
                 let streams = || {
-                    self.nodes
-                        .iter()
-                        .filter(|it| it.has_role(Role::WritesWindows) && it.plan.site == node.site)
+                    self.nodes.iter().filter(|it| {
+                        it.has_role(NodeRole::WritesWindows) && it.plan.site == node.site
+                    })
                 };
                 let is_old =
                     |topic: &String| streams().any(|it| it.topics().any(|own| own == topic));

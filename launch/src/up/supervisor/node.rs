@@ -8,7 +8,7 @@ use tidewire_graph::RespawnPolicy;
 use super::{Host, last_lines};
 use crate::base::neighbour::{Detector, Neighbour};
 use crate::base::{Report, TopicReport};
-use crate::kinds::kind::Role;
+use crate::kinds::kind::NodeRole;
 use crate::up::plan::{NodePlan, Program};
 use crate::up::protocol::End;
 
@@ -121,7 +121,7 @@ impl Node {
         self.crashed = Some((how.to_owned(), times));
     }
 
-    pub fn has_role(&self, role: Role) -> bool {
+    pub fn has_role(&self, role: NodeRole) -> bool {
         self.plan.kind.is_some_and(|kind| kind.hooks.role == role)
     }
 
@@ -155,7 +155,7 @@ impl Node {
             memory: reading.map_or(0, |it| it.memory),
             writes: writes.map(|(topic, it)| (topic.clone(), it.written)).collect(),
             reads: uncounted.chain(reads).collect(),
-            detector: self.has_role(Role::WritesAnomalies).then(|| self.detector()),
+            detector: self.has_role(NodeRole::WritesAnomalies).then(|| self.detector()),
         }
     }
 

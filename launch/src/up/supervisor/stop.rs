@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::{Node, State, Supervisor};
 use crate::base::control::{SIGNALLED, ToNode};
-use crate::kinds::kind::Phase;
+use crate::kinds::kind::StopPhase;
 use crate::up::plan::Program;
 use crate::up::protocol::Request;
 
@@ -36,22 +36,22 @@ impl Supervisor {
             let has_no_host = rests && node.host.is_some_and(|at| self.hosts[at].lost.is_some());
             node.broken = node.errors > u32::from(!rests) || has_no_host;
         }
-        self.request_stop(Phase::Viewer);
-        for phase in Phase::STEPS {
-            if phase == Phase::Bridge && self.living(phase).next().is_some() {
+        self.request_stop(StopPhase::Viewer);
+        for phase in StopPhase::SEQUENCE {
+            if phase == StopPhase::Bridge && self.living(phase).next().is_some() {
                 // The last anomalies are still in flight to the other site.
                 self.settle(Duration::from_millis(200));
             }
-            if phase == Phase::Recorder {
+            if phase == StopPhase::Recorder {
                 self.wait_until(Duration::from_secs(5), Self::received_all);
             }
             self.request_stop(phase);
             self.await_end(phase);
         }
-        self.await_end(Phase::Viewer);
+        self.await_end(StopPhase::Viewer);
     }
 
-    fn living(&self, phase: Phase) -> impl Iterator<Item = &Node> {
+    fn living(&self, phase: StopPhase) -> impl Iterator<Item = &Node> {
         self.nodes.iter().filter(move |node| node.plan.phase == phase && node.alive)
     }
 
@@ -77,7 +77,7 @@ impl Supervisor {
 
     /// Whether the recorders have received what was written at their sites.
     fn received_all(&self) -> bool {
-        self.living(Phase::Recorder).all(|recorder| {
+        self.living(StopPhase::Recorder).all(|recorder| {
             // After a restart the gap never closes: there is nothing to wait for.
             recorder.restarts > 0
                 || recorder.topics().all(|topic| {
@@ -87,7 +87,7 @@ impl Supervisor {
     }
 
     /// Asks the nodes of a phase to stop.
-    fn request_stop(&mut self, phase: Phase) {
+    fn request_stop(&mut self, phase: StopPhase) {
         for node in self.nodes.iter_mut().filter(|n| n.plan.phase == phase) {
             match node.state {
                 State::Starting | State::Ready => {
@@ -126,7 +126,7 @@ impl Supervisor {
     }
 
     /// Waits until the nodes of a phase have ended; kills what does not.
-    fn await_end(&mut self, phase: Phase) {
+    fn await_end(&mut self, phase: StopPhase) {
         let kill =
             |this: &Self| this.living(phase).for_each(|node| this.request(node, Request::Kill));
         while let Some(deadline) =

@@ -1,4 +1,5 @@
-//! The command's side: hands files to the process that is writing a recording.
+//! The side of `tidewire import`: hands files to the "writer", the `serve` or `record` process that
+//! has the recording open. Each file takes one connection, on which the writer leads the exchange.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -19,6 +20,7 @@ use crate::kinds::shared::rules;
 pub struct RunningWriter {
     dir: PathBuf,
     options: ImportOptions,
+    /// The content of `--rules`, or null. The writer refuses the import if its own rules differ.
     rules: serde_json::Value,
     /// How many errors the writer's rules have found during the imports.
     pub rule_failures: u64,
@@ -34,6 +36,8 @@ impl RunningWriter {
         if connect(dir).is_err() {
             return Ok(None);
         }
+
+        // The writer has another working folder and another standard input.
         let mut options = options.clone();
         for path in &mut options.types {
             ensure!(
@@ -46,7 +50,8 @@ impl RunningWriter {
         Ok(Some(Self { dir: dir.to_owned(), options, rules, rule_failures: 0 }))
     }
 
-    /// Imports one file. An error, unlike a failed part of the outcome, would repeat with the next file.
+    /// Imports one file. An error, unlike a failed part of the outcome, would repeat with the next
+    /// file.
     pub fn import(
         &mut self,
         path: &Path,
@@ -67,6 +72,7 @@ impl RunningWriter {
             rules: self.rules.clone(),
             wants_rejects: rejects.is_some(),
         };
+
         let stream = connect(&self.dir).context(STOPPED)?;
         let mut replies = BufReader::new(&stream);
         loop {
@@ -82,6 +88,7 @@ impl RunningWriter {
                 Reply::Done { outcome, rule_failures } => {
                     self.rule_failures += rule_failures;
                     if let Some(rejects) = rejects {
+                        // The rest of the stream is the rejected rows.
                         rejects.append(replies)?;
                     }
                     return Ok(outcome);
@@ -108,6 +115,7 @@ fn open(path: &Path) -> anyhow::Result<File> {
     File::open(path).with_context(|| format!("cannot open {}", path.display()))
 }
 
+/// The outcome for a file that cannot be opened. It does not keep other files from being imported.
 fn unreadable(path: &Path, error: &anyhow::Error) -> FileOutcome {
     let failure = PartOutcome::Failed { causes: causes_of(error), is_fatal: false };
     FileOutcome { parts: vec![(path.display().to_string(), failure)], skipped: Vec::new() }

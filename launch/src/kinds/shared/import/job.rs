@@ -1,4 +1,7 @@
-//! The options and the outcome of an import, in a form that can pass between processes.
+//! The options and the outcome of an import, in a form that can pass between `tidewire import` and
+//! the process that is writing the recording.
+//!
+//! A file holds either "rows" for a table, as CSV does, or "messages" of topics, as a ROS bag does.
 
 use std::path::PathBuf;
 
@@ -59,6 +62,8 @@ pub enum PartOutcome {
     Messages(Imported),
     Rows {
         imported: rows::Imported,
+        /// The facts of `imported`, such as the detected format. They are moved here because their
+        /// names are static strings, which cannot be deserialised.
         facts: Vec<(String, String)>,
     },
     /// After a fatal error, the next file would fail too.

@@ -1,4 +1,14 @@
-//! What `tidewire import` and the writer of a recording say to each other: lines of JSON, on one connection for each file.
+//! What `tidewire import` and the writer of a recording say to each other: lines of JSON, on one
+//! connection for each file. The "writer" is the `serve` or `record` process that has the recording
+//! open.
+//!
+//! ```text
+//! writer → command   Ready
+//! command → writer   Request
+//! writer → command   SendContent    only if it cannot open the file; the file's bytes follow
+//! writer → command   Progress       any number of times
+//! writer → command   Done           or Failed, at any point
+//! ```
 
 use std::ffi::OsString;
 use std::fs::Metadata;
@@ -15,7 +25,8 @@ use super::job::{FileOutcome, ImportOptions};
 
 pub const STOPPED: &str = "the recorder has stopped: the same command resumes the import";
 
-/// A writer of an earlier release refuses a request with more fields, since it would ignore an option.
+/// A writer of an earlier release refuses a request with more fields, since it would ignore an
+/// option.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Request {
@@ -52,7 +63,8 @@ pub enum Reply {
     },
 }
 
-/// Tells whether two processes mean the same file. The same path does not: a service may have a `/tmp` of its own.
+/// Tells whether two processes mean the same file. The same path does not: a service may have a
+/// `/tmp` of its own.
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileIdentity {
     device: u64,
@@ -65,12 +77,14 @@ impl FileIdentity {
     }
 }
 
-/// Where the writer of a recording listens. The socket is abstract, so no file of it gets into a copy of the folder or survives a crash.
+/// Where the writer of a recording listens. The socket is abstract, so no file of it gets into a
+/// copy of the folder or survives a crash.
 pub fn address(folder: &Metadata) -> io::Result<SocketAddr> {
     SocketAddr::from_abstract_name(format!("tidewire-import-{}-{}", folder.dev(), folder.ino()))
 }
 
-/// The user of the process at the other end. Anyone may use an abstract socket, so both sides check it.
+/// The user of the process at the other end. Anyone may use an abstract socket, so both sides check
+/// it.
 pub fn peer_user(stream: &UnixStream) -> io::Result<u32> {
     Ok(rustix::net::sockopt::socket_peercred(stream)?.uid.as_raw())
 }

@@ -1,4 +1,8 @@
-//! The writer's side: imports the files that `tidewire import` hands over.
+//! The side of `serve` and `record`: imports the files that `tidewire import` hands over on a Unix
+//! socket, since only one process can write a recording.
+//!
+//! One thread accepts connections, and each import runs in a thread of its own. A file is read
+//! where it lies if this process can open it. Otherwise the client sends a copy.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -48,11 +52,13 @@ impl ImportService {
             exported_rules: rules::export(rules_file).unwrap_or_default(),
             stop: Stop::default(),
         };
-        Self::listen(store.dir(), importer)
-            .inspect_err(
-                |error| tracing::warn!(%error, "`tidewire import` cannot reach this process"),
-            )
-            .ok()
+        match Self::listen(store.dir(), importer) {
+            Ok(service) => Some(service),
+            Err(error) => {
+                tracing::warn!(%error, "`tidewire import` cannot reach this process");
+                None
+            }
+        }
     }
 
     fn listen(dir: &Path, importer: Importer) -> io::Result<Self> {
@@ -70,7 +76,8 @@ impl ImportService {
 impl Drop for ImportService {
     fn drop(&mut self) {
         self.stop.set();
-        // This wakes the thread in `accept`. It has to end before a restart can take the socket's name.
+        // This wakes the thread in `accept`. It has to end before a restart can take the socket's
+        // name.
         let is_woken = rustix::net::shutdown(&self.listener, rustix::net::Shutdown::Both).is_ok();
         if is_woken && let Some(acceptor) = self.acceptor.take() {
             let _ = acceptor.join();
@@ -80,8 +87,11 @@ impl Drop for ImportService {
 
 #[derive(Clone)]
 struct Importer {
+    /// The reference is weak, so that a client that only holds a connection does not keep the store
+    /// open.
     store: Weak<Store>,
     rules: RowRules,
+    /// The rules in the form in which a client sends its own.
     exported_rules: Value,
     stop: Stop,
 }
@@ -99,6 +109,7 @@ impl Importer {
         }
     }
 
+    /// Checks the client's user, and starts a thread for its import.
     fn admit(&self, stream: UnixStream) -> io::Result<()> {
         stream.set_write_timeout(Some(WRITE_TIMEOUT))?;
         // A client makes this process read files, so it must have this process's rights already.
@@ -106,6 +117,7 @@ impl Importer {
             let refusal = "another user's process is writing the recording: run the import as that user, or with sudo";
             return control::send(&stream, &Reply::Failed { causes: vec![refusal.to_owned()] });
         }
+
         let importer = self.clone();
         let answer = move || {
             if let Err(error) = importer.answer(&stream) {
@@ -115,6 +127,7 @@ impl Importer {
         thread::Builder::new().name("import".into()).spawn(answer).map(drop)
     }
 
+    /// Leads the exchange with one client, from `Ready` to the rejected rows.
     fn answer(&self, mut stream: &UnixStream) -> anyhow::Result<()> {
         control::send(stream, &Reply::Ready)?;
         let request: Request = protocol::receive(&mut BufReader::new(stream)).context(
@@ -125,10 +138,16 @@ impl Importer {
             request.rules.is_null() || request.rules == self.exported_rules,
             "the running recorder has not been started with these rules, and applies only its own: leave out --rules, or stop it for the import"
         );
+
         let copy = if can_open(&request) { None } else { Some(receive_copy(&request, stream)?) };
         let path = copy.as_ref().map_or_else(|| PathBuf::from(&request.path), path_of);
-        let rejected = request.wants_rejects.then(temporary_file).transpose()?;
-        let rejects = rejected.as_ref().map(|file| Rejects::create(&path_of(file))).transpose()?;
+        // Rejected rows are collected in a file, and sent after the outcome.
+        let rejected = if request.wants_rejects { Some(temporary_file()?) } else { None };
+        let rejects = match &rejected {
+            Some(file) => Some(Rejects::create(&path_of(file))?),
+            None => None,
+        };
+
         let done = self.import(&request, &path, rejects, stream)?;
         control::send(stream, &done)?;
         if let Some(mut rejected) = rejected {
@@ -162,12 +181,14 @@ impl Importer {
                 client_gone.set();
             }
         };
+
         let name = Path::new(&request.name);
         tracing::info!(file = %name.display(), "importing");
         let failures_before = self.rules.failures();
         let report =
             tidewire_files::import_in_turn(path, name, &job, rejects.as_mut(), &mut progress);
         ensure!(!self.stop.is_set(), STOPPED);
+        // `Done` promises that the data is on disk.
         store.sync()?;
         Ok(Reply::Done {
             outcome: report.into(),
@@ -176,9 +197,11 @@ impl Importer {
     }
 }
 
+/// Whether the request's path leads this process to the file that the client means.
 fn can_open(request: &Request) -> bool {
     let path = Path::new(&request.path);
-    let is_same = path.metadata().is_ok_and(|own| FileIdentity::of(&own) == request.identity);
+    let is_same =
+        path.metadata().is_ok_and(|metadata| FileIdentity::of(&metadata) == request.identity);
     is_same && File::open(path).is_ok()
 }
 
