@@ -1,4 +1,7 @@
-//! Queries the recordings of a run for row counts, faults and anomalies.
+//! Audits a recording after a run: queries it for its row counts, the faults that simulators have
+//! injected, and the anomalies that detectors have found.
+//!
+//! An audit runs on the host that has the recording, and its result is sent to the launcher.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -24,8 +27,9 @@ pub struct Audit {
     pub anomalies: Vec<Anomaly>,
     /// Failed queries, each prefixed with its topic.
     pub problems: Vec<String>,
+    /// The bytes that the recording takes on disk.
     pub disk: u64,
-    /// Set if the recording is the share of a replica group.
+    /// The replica group, if the recording holds only that group's share of a sharded cluster.
     #[serde(default)]
     pub group: Option<GroupId>,
     /// Whether the recording is older than the run.
@@ -37,106 +41,118 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// Audits the recording in `dir`, including those of `tables` that are not topics. The run began at `begun_ns`.
+    /// Audits the recording in `dir`, including those of `tables` that are not topics. The run
+    /// began at `begun_ns`.
     pub fn open(dir: &Path, tables: &[String], begun_ns: i64) -> anyhow::Result<Self> {
         let engine =
             Engine::open(dir).with_context(|| format!("cannot query {}", dir.display()))?;
-        let (query, group) = (Queries(engine.own_share()), Share::read(dir)?.map(|it| it.group));
+        // The recorders of other groups are audited separately.
+        let engine = engine.own_share();
+        let group = Share::read(dir)?.map(|share| share.group);
         let topics: Vec<String> =
-            query.0.topics()?.into_iter().map(|it| it.meta.name.clone()).collect();
+            engine.topics()?.into_iter().map(|topic| topic.meta.name.clone()).collect();
         let is_continued = Manifest::read(dir)?.created_ns < begun_ns;
-        let mut audits = Self { disk: size(dir), group, is_continued, ..Self::default() };
+        let mut audit = Self { disk: disk_bytes(dir), group, is_continued, ..Self::default() };
+
         for snapshot in snapshots::finished(dir)? {
-            if snapshot.site().is_some() {
-                audits.uploaded.extend(snapshot.topics.into_keys());
+            let is_uploaded = snapshot.site().is_some();
+            if is_uploaded {
+                audit.uploaded.extend(snapshot.topics.into_keys());
             }
         }
         for name in topics.iter().chain(tables) {
-            audits
-                .rows
-                .entry(name.clone())
-                .or_insert_with(|| query.count(name).map_err(|error| format!("{error:#}")));
+            if !audit.rows.contains_key(name) {
+                let rows = count_rows(&engine, name).map_err(|error| format!("{error:#}"));
+                audit.rows.insert(name.clone(), rows);
+            }
         }
         for topic in topics {
-            let outcome = query.0.count(&topic).map_err(anyhow::Error::from).and_then(|count| {
-                audits.recorded.insert(topic.clone(), count);
-                match topic.rsplit('/').next().filter(|_| count > 0) {
-                    Some("truth") => audits.faults.extend(query.faults(&topic)?),
-                    Some("anomaly") => audits.anomalies.extend(query.anomalies(&topic)?),
-                    _ => {}
-                }
-                Ok(())
-            });
-            audits.problems.extend(outcome.err().map(|error| format!("{topic}: {error:#}")));
+            if let Err(error) = audit.add_topic(&engine, &topic) {
+                audit.problems.push(format!("{topic}: {error:#}"));
+            }
         }
-        Ok(audits)
+        Ok(audit)
+    }
+
+    fn add_topic(&mut self, engine: &Engine, topic: &str) -> anyhow::Result<()> {
+        let count = engine.count(topic)?;
+        self.recorded.insert(topic.to_owned(), count);
+        if count == 0 {
+            return Ok(());
+        }
+        // These topics may be in a namespace.
+        match topic.rsplit('/').next() {
+            Some("truth") => self.faults.extend(read_faults(engine, topic)?),
+            Some("anomaly") => self.anomalies.extend(read_anomalies(engine, topic)?),
+            _ => {}
+        }
+        Ok(())
     }
 }
 
-/// What the recorders of a site have, from the count and the group of each: replicas have the same samples, and groups add up.
+/// Combines the counts of a site's recorders, each with its replica group.
+///
+/// Replicas should have the same samples, so the lowest count stands for a group. The groups add
+/// up. A recorder without a group should have everything, like all groups together.
 pub fn total(counts: impl IntoIterator<Item = (Option<GroupId>, u64)>) -> Option<u64> {
-    let mut least = BTreeMap::new();
+    let mut lowest_by_group = BTreeMap::new();
     for (group, count) in counts {
-        least
-            .entry(group)
-            .and_modify(|known: &mut u64| *known = count.min(*known))
-            .or_insert(count);
+        let lowest = lowest_by_group.entry(group).or_insert(count);
+        *lowest = count.min(*lowest);
     }
-    let unsharded = least.remove(&None);
-    least.into_values().reduce(u64::saturating_add).into_iter().chain(unsharded).min()
+    let unsharded = lowest_by_group.remove(&None);
+    let sharded = lowest_by_group.into_values().reduce(u64::saturating_add);
+    [sharded, unsharded].into_iter().flatten().min()
 }
 
-struct Queries(Engine);
+fn count_rows(engine: &Engine, topic: &str) -> anyhow::Result<u64> {
+    let table = engine.sql_blocking(&format!("SELECT count(*) FROM {}", quoted(topic)))?;
+    let count = table.rows().next().and_then(|row| unsigned(row.first()?));
+    count.with_context(|| format!("the query returned no count for {topic}"))
+}
 
-impl Queries {
-    /// Rows of a topic by `SELECT count(*)`.
-    fn count(&self, topic: &str) -> anyhow::Result<u64> {
-        let table = self.0.sql_blocking(&format!("SELECT count(*) FROM {}", quoted(topic)))?;
-        let first = table.rows().next().and_then(|row| row.first().and_then(number));
-        first
-            .and_then(|n| u64::try_from(n).ok())
-            .with_context(|| format!("the query returned no count for {topic}"))
-    }
+/// Reads the faults that simulators have announced: at their start, and again at their end.
+fn read_faults(engine: &Engine, topic: &str) -> anyhow::Result<Vec<Fault>> {
+    let sql = format!("SELECT point, topic, kind, id, start_ns, end_ns FROM {}", quoted(topic));
+    let table = engine.sql_blocking(&sql)?;
+    Ok(table.rows().filter_map(|row| parse_fault(&row)).collect())
+}
 
-    /// The faults announced on `truth`, each once or twice.
-    fn faults(&self, truth: &str) -> anyhow::Result<Vec<Fault>> {
-        let sql = format!("SELECT point, topic, kind, id, start_ns, end_ns FROM {}", quoted(truth));
-        let table = self.0.sql_blocking(&sql)?;
-        Ok(table
-            .rows()
-            .filter_map(|row| {
-                Some(Fault {
-                    point: text(row.first()?)?,
-                    topic: text(row.get(1)?)?,
-                    kind: text(row.get(2)?)?,
-                    id: u64::try_from(number(row.get(3)?)?).ok()?,
-                    start_ns: number(row.get(4)?)?,
-                    end_ns: number(row.get(5)?)?,
-                })
-            })
-            .collect())
-    }
+fn parse_fault(row: &[Value]) -> Option<Fault> {
+    let [point, topic, kind, id, start_ns, end_ns, ..] = row else { return None };
+    Some(Fault {
+        point: text(point)?,
+        topic: text(topic)?,
+        kind: text(kind)?,
+        id: unsigned(id)?,
+        start_ns: number(start_ns)?,
+        end_ns: number(end_ns)?,
+    })
+}
 
-    fn anomalies(&self, anomaly: &str) -> anyhow::Result<Vec<Anomaly>> {
-        // As an integer: a timestamp's text would have to be parsed again.
-        let sql = format!(
-            "SELECT point, topic, start_ns, end_ns, CAST(time AS BIGINT) FROM {}",
-            quoted(anomaly)
-        );
-        let table = self.0.sql_blocking(&sql)?;
-        Ok(table
-            .rows()
-            .filter_map(|row| {
-                Some(Anomaly {
-                    point: text(row.first()?)?,
-                    topic: text(row.get(1)?)?,
-                    start_ns: number(row.get(2)?)?,
-                    end_ns: number(row.get(3)?)?,
-                    said_ns: number(row.get(4)?)?,
-                })
-            })
-            .collect())
-    }
+fn read_anomalies(engine: &Engine, topic: &str) -> anyhow::Result<Vec<Anomaly>> {
+    // The time is cast, because a timestamp's text would have to be parsed again.
+    let sql = format!(
+        "SELECT point, topic, start_ns, end_ns, CAST(time AS BIGINT) FROM {}",
+        quoted(topic)
+    );
+    let table = engine.sql_blocking(&sql)?;
+    Ok(table.rows().filter_map(|row| parse_anomaly(&row)).collect())
+}
+
+fn parse_anomaly(row: &[Value]) -> Option<Anomaly> {
+    let [point, topic, start_ns, end_ns, time, ..] = row else { return None };
+    Some(Anomaly {
+        point: text(point)?,
+        topic: text(topic)?,
+        start_ns: number(start_ns)?,
+        end_ns: number(end_ns)?,
+        said_ns: number(time)?,
+    })
+}
+
+fn unsigned(value: &Value) -> Option<u64> {
+    number(value)?.try_into().ok()
 }
 
 fn number(value: &Value) -> Option<i64> {
@@ -149,13 +165,14 @@ fn text(value: &Value) -> Option<String> {
 }
 
 /// Bytes a folder's files take on disk, holes not counted.
-fn size(dir: &Path) -> u64 {
+fn disk_bytes(dir: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;
     let Ok(entries) = std::fs::read_dir(dir) else { return 0 };
     entries
         .flatten()
         .map(|entry| match entry.metadata() {
-            Ok(meta) if meta.is_dir() => size(&entry.path()),
+            Ok(meta) if meta.is_dir() => disk_bytes(&entry.path()),
+            // `stat` counts blocks of 512 bytes on every file system.
             Ok(meta) => meta.blocks() * 512,
             Err(_) => 0,
         })

@@ -1,4 +1,8 @@
-//! The process of a host's resource controller. It returns a decision for each reading, and publishes steps on the buses of its nodes.
+//! The process of a host's resource controller, `tidewire node control`.
+//!
+//! The host supervisor writes "readings" of the host's load to its standard input, and gets a
+//! decision for each on its standard output. The process also publishes the "steps", the resulting
+//! changes to the nodes' settings, in each domain where the host has nodes.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,28 +16,48 @@ use tidewire_types::event;
 
 use crate::base::{BusSpec, bus, control, ros};
 
-/// From a host supervisor to its controller, which replies to a reading with a [`Decision`](tidewire_resources::Decision) or `null`.
+/// From a host supervisor to its controller, which replies to a reading with a
+/// [`Decision`](tidewire_resources::Decision) or `null`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ToController {
     Read(Reading),
+    /// Publish steps in this domain too.
     Join(BusSpec),
     Publish(Vec<Step>),
 }
 
+/// The latest step for each setting of each node. Together they tell the current settings.
+#[derive(Default)]
+pub struct LatestSteps {
+    by_node_and_setting: BTreeMap<(String, String), Step>,
+}
+
+impl LatestSteps {
+    pub fn insert(&mut self, step: Step) {
+        self.by_node_and_setting.insert((step.node.clone(), step.setting.clone()), step);
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Step> {
+        self.by_node_and_setting.values()
+    }
+}
+
 /// Works until its standard input ends.
 pub fn run(host: &str) -> anyhow::Result<()> {
-    let (pass, messages) = unbounded();
     std::thread::scope(|scope| {
-        // Joining a bus takes a while, and decisions do not wait for it.
+        // Joining a bus takes a while, and decisions must not wait for it. The thread ends when
+        // this closure drops the sender.
+        let (to_publisher, messages) = unbounded();
         scope.spawn(move || publish(host, &messages));
-        let (mut controller, pass) = (Controller::default(), pass);
+
+        let mut controller = Controller::default();
         for line in io::stdin().lines() {
             match serde_json::from_str(&line?)? {
                 ToController::Read(reading) => {
-                    control::send(io::stdout(), &controller.decide(&reading))?
+                    control::send(io::stdout(), &controller.decide(&reading))?;
                 }
-                other => pass.send(other)?,
+                other => to_publisher.send(other)?,
             }
         }
         Ok(())
@@ -41,13 +65,16 @@ pub fn run(host: &str) -> anyhow::Result<()> {
 }
 
 fn publish(host: &str, messages: &Receiver<ToController>) {
-    let (mut buses, mut last) = (Vec::new(), BTreeMap::new());
+    let mut publishers = Vec::new();
+    let mut latest = LatestSteps::default();
     for message in messages {
         match message {
-            ToController::Join(bus) => match join(host, &bus) {
-                Ok((participant, writer)) => {
-                    last.values().for_each(|step| write(&writer, host, step));
-                    buses.push((writer, participant));
+            ToController::Join(bus) => match StepPublisher::join(host, &bus) {
+                Ok(publisher) => {
+                    for step in latest.iter() {
+                        publisher.write(host, step);
+                    }
+                    publishers.push(publisher);
                 }
                 Err(error) => {
                     tracing::warn!("no steps are published in domain {}: {error:#}", bus.domain)
@@ -55,35 +82,50 @@ fn publish(host: &str, messages: &Receiver<ToController>) {
             },
             ToController::Publish(steps) => {
                 for step in steps {
-                    buses.iter().for_each(|(writer, _)| write(writer, host, &step));
-                    last.insert((step.node.clone(), step.setting.clone()), step);
+                    for publisher in &publishers {
+                        publisher.write(host, &step);
+                    }
+                    latest.insert(step);
                 }
             }
+            // The main thread answers readings, and does not pass them on.
             ToController::Read(_) => {}
         }
     }
 }
 
-fn join(host: &str, spec: &BusSpec) -> anyhow::Result<(Participant, Writer<event::Step>)> {
-    if spec.obeys_ros {
-        ros::obey();
-    }
-    let participant =
-        bus::join(spec.domain, &format!("{host}/resources"), &spec.network, spec.qos.as_deref())?;
-    // A late joiner gets the current settings.
-    let qos = Qos {
-        durability: Durability::TransientLocal,
-        history: History::KeepLast(4),
-        ..Qos::reliable()
-    };
-    let writer = participant.writer(STEPS_TOPIC, &qos)?;
-    Ok((participant, writer))
+/// Publishes steps in one domain.
+struct StepPublisher {
+    writer: Writer<event::Step>,
+    _participant: Participant,
 }
 
-fn write(writer: &Writer<event::Step>, host: &str, step: &Step) {
-    let Step { time_ns, node, setting, before, after, reason } = step.clone();
-    let sample = event::Step { point: host.to_owned(), node, setting, before, after, reason };
-    writer
-        .write_at(&sample, time_ns)
-        .unwrap_or_else(|error| tracing::warn!(%error, "a step is not published"));
+impl StepPublisher {
+    fn join(host: &str, spec: &BusSpec) -> anyhow::Result<Self> {
+        if spec.obeys_ros {
+            ros::obey();
+        }
+        let participant = bus::join(
+            spec.domain,
+            &format!("{host}/resources"),
+            &spec.network,
+            spec.qos.as_deref(),
+        )?;
+        // A late joiner gets the current settings.
+        let qos = Qos {
+            durability: Durability::TransientLocal,
+            history: History::KeepLast(4),
+            ..Qos::reliable()
+        };
+        let writer = participant.writer(STEPS_TOPIC, &qos)?;
+        Ok(Self { writer, _participant: participant })
+    }
+
+    fn write(&self, host: &str, step: &Step) {
+        let Step { time_ns, node, setting, before, after, reason } = step.clone();
+        let sample = event::Step { point: host.to_owned(), node, setting, before, after, reason };
+        if let Err(error) = self.writer.write_at(&sample, time_ns) {
+            tracing::warn!(%error, "a step is not published");
+        }
+    }
 }

@@ -1,4 +1,6 @@
-//! A node's resource demand: what its launch file requests, and the defaults of its kind.
+//! Builds a node's "demand" for the resource manager, from what its launch file requests and the
+//! defaults of its kind. The demand's "knobs" say which settings of the running node the manager
+//! may change.
 
 use tidewire_graph::{Deployment, Node};
 use tidewire_resources::{Demand, Knobs, Urgent};
@@ -9,9 +11,11 @@ use crate::kinds::kind::{StopPhase, UrgentThread};
 use crate::kinds::shared::cluster::is_clustered;
 
 /// The demand that its launch file declares for a node.
-pub fn asked(all: &Deployment, node: &Node) -> Demand {
-    let resources = all.wishes.get(&node.name).map(|it| it.resources).unwrap_or_default();
+pub fn declared(deployment: &Deployment, node: &Node) -> Demand {
+    let placement = deployment.wishes.get(&node.name);
+    let resources = placement.map(|placement| placement.resources).unwrap_or_default();
     let kind = kinds::of(node).map(|(kind, _)| kind);
+    // Only built-in nodes understand the request to release unused memory.
     let knobs = Knobs { tidies: kind.is_some(), ..Knobs::default() };
     let least_memory = kind.map_or(0, |kind| kind.resources.min_memory);
     Demand {
@@ -33,15 +37,17 @@ pub fn with_defaults(node: &Node, mut demand: Demand) -> Demand {
         UrgentThread::Main => Urgent::Main,
         UrgentThread::Named(name) => Urgent::Named(name.to_owned()),
     };
+
     // A commit interval that the user or a cluster has set is not tuned.
-    let commits = kind.stop_phase == StopPhase::Recorder
+    let tunes_commits = kind.stop_phase == StopPhase::Recorder
         && !params.contains_key("commit_ms")
         && !is_clustered(params);
     demand.resources.class.get_or_insert(profile.class);
     let knobs = Knobs {
         shows: profile.tunes_thinning,
         waits: profile.tunes_waiting,
-        commit_ms: commits.then(|| StoreOptions::default().commit_interval.as_millis() as u32),
+        commit_ms: tunes_commits
+            .then(|| StoreOptions::default().commit_interval.as_millis() as u32),
         ..demand.knobs
     };
     Demand { urgent, knobs, ..demand }

@@ -1,21 +1,26 @@
-//! Explains a run in which no sample reached a recorder.
+//! Explains a run in which no sample reached a recorder: where the recorders listened, what became
+//! of each source, and the likely cause.
 
 use std::collections::BTreeSet;
 
 use super::plan::Program;
 use super::program_domain::DOMAIN_VARIABLES;
-use super::supervisor::{Node, Supervisor};
+use super::supervisor::{SupervisedNode, Supervisor};
 use crate::kinds::kind::{NodeRole, StopPhase};
 
 /// A log's last line is cut to this length, since a program may print anything.
 const MAX_QUOTED_CHARS: usize = 200;
 
-/// Returns the lines that say why, and where the logs are. `ended` names the nodes that ended before the run was stopped.
+/// The last line with text is looked for among this many.
+const SEARCHED_LINES: usize = 10;
+
+/// Returns the lines that say why, and where the logs are. `ended` names the nodes that ended
+/// before the run was stopped.
 pub fn explain(supervisor: &Supervisor, ended: &BTreeSet<String>) -> Vec<String> {
     let nodes = &supervisor.nodes;
-    let recorders: Vec<&Node> =
+    let recorders: Vec<&SupervisedNode> =
         nodes.iter().filter(|node| node.has_role(NodeRole::RecordsTopics)).collect();
-    let sources: Vec<&Node> =
+    let sources: Vec<&SupervisedNode> =
         nodes.iter().filter(|node| node.plan.phase == StopPhase::Source).collect();
 
     let mut lines: Vec<String> = recorders.iter().copied().map(describe_recorder).collect();
@@ -33,7 +38,7 @@ pub fn explain(supervisor: &Supervisor, ended: &BTreeSet<String>) -> Vec<String>
         let name = &source.plan.name;
         let has_ended = ended.contains(name);
         lines.push(format!("{name} {}.", fate(source, has_ended)));
-        if !recorders.is_empty() && source.has_worked && !source.is_broken() {
+        if !recorders.is_empty() && source.was_ever_ready && !source.is_broken() {
             let cause = likely_cause(source, has_ended, &recorders);
             lines.extend(cause.map(|cause| format!("  {cause}")));
         }
@@ -43,9 +48,9 @@ pub fn explain(supervisor: &Supervisor, ended: &BTreeSet<String>) -> Vec<String>
     lines
 }
 
-fn describe_recorder(recorder: &Node) -> String {
+fn describe_recorder(recorder: &SupervisedNode) -> String {
     let name = &recorder.plan.name;
-    if !recorder.has_worked {
+    if !recorder.was_ever_ready {
         return format!("{name} was not ready before the run ended.");
     }
     let interfaces = match &recorder.plan.bus {
@@ -57,19 +62,23 @@ fn describe_recorder(recorder: &Node) -> String {
     format!("{name} listened in domain {}{interfaces}, and received nothing.", domain_of(recorder))
 }
 
-fn fate(source: &Node, has_ended: bool) -> &'static str {
+fn fate(source: &SupervisedNode, has_ended: bool) -> &'static str {
     if source.is_broken() {
         "failed"
     } else if has_ended {
         "ended by itself"
-    } else if source.has_worked {
+    } else if source.was_ever_ready {
         "ran until the run was stopped"
     } else {
         "was not ready before the run ended"
     }
 }
 
-fn likely_cause(source: &Node, has_ended: bool, recorders: &[&Node]) -> Option<String> {
+fn likely_cause(
+    source: &SupervisedNode,
+    has_ended: bool,
+    recorders: &[&SupervisedNode],
+) -> Option<String> {
     let domain = domain_of(source);
     if recorders.iter().all(|recorder| domain_of(recorder) != domain) {
         return Some(format!(
@@ -91,13 +100,13 @@ fn likely_cause(source: &Node, has_ended: bool, recorders: &[&Node]) -> Option<S
 }
 
 /// Returns the domain that a node was given. It is text, because a variable may hold anything.
-fn domain_of(node: &Node) -> String {
+fn domain_of(node: &SupervisedNode) -> String {
     match &node.plan.program {
         Program::Builtin(spec) => spec.domain.to_string(),
         Program::External { domain: Some(domain), .. } => domain.to_string(),
         Program::External { domain: None, .. } => {
-            let mut own = node.plan.env.iter();
-            match own.find(|(name, _)| DOMAIN_VARIABLES.contains(&name.as_str())) {
+            let mut variables = node.plan.env.iter();
+            match variables.find(|(name, _)| DOMAIN_VARIABLES.contains(&name.as_str())) {
                 Some((_, value)) => value.clone(),
                 None => inherited_domain(),
             }
@@ -105,18 +114,19 @@ fn domain_of(node: &Node) -> String {
     }
 }
 
+/// The domain that a program inherits from the launcher's environment.
 fn inherited_domain() -> String {
     let mut values = DOMAIN_VARIABLES.into_iter().filter_map(|name| std::env::var(name).ok());
     values.find(|value| !value.is_empty()).unwrap_or_else(|| "0".to_owned())
 }
 
-/// A node that was never started has no log.
+/// Quotes the end of a node's log. A node that was never started has none.
 fn describe_log(supervisor: &Supervisor, node: &str) -> Option<String> {
     let log = supervisor.log(node);
     if !log.exists() {
         return None;
     }
-    let tail = supervisor.last_lines(node, 10);
+    let tail = supervisor.last_lines(node, SEARCHED_LINES);
     let Some(last) = tail.iter().rfind(|line| !line.trim().is_empty()) else {
         return Some(format!("  Its log {} is empty.", log.display()));
     };

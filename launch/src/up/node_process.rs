@@ -1,10 +1,16 @@
-//! The process of a node under `tidewire up`.
+//! The inside of a node's process under `tidewire up`: `tidewire node run` for a built-in node, and
+//! `tidewire node exec` for an external program.
+//!
+//! A built-in node works on the main thread. Three more threads connect it with the launcher:
+//! `control` obeys the launcher's messages, `signals` decides whether a signal stops the node, and
+//! `report` sends the counts.
 
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -17,7 +23,12 @@ use crate::kinds;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A node reports faster until it is ready, since other nodes wait for that.
+const STARTING_REPORT_INTERVAL: Duration = Duration::from_millis(20);
+
 const LATENCY_INTERVAL: Duration = Duration::from_millis(500);
+
+const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Signals to the launcher and to a node within this time count as one.
 const SAME_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
@@ -26,6 +37,7 @@ const SAME_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 pub fn run(spec: &str) -> anyhow::Result<()> {
     let spec: NodeSpec =
         serde_json::from_str(spec).context("the node's specification is invalid")?;
+    // A node that needs an interpreter starts over in it, and then passes this point.
     if let Some(exec) = kinds::find(&spec.kind).and_then(|kind| kind.hooks.exec) {
         exec(&spec)?;
     }
@@ -35,44 +47,62 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     if kinds::only_listens(&spec.kind) {
         ros::only_listen();
     }
+
     await_priority()?;
+    // A page fault could make the node miss its deadline.
     if spec.resources.deadline.is_some() {
         memory::lock_pages();
     }
+
     let signalled = Stop::on_signals()?;
     let counts = Counts::default();
-    let launcher = match std::env::var_os(SOCKET_ENV) {
-        Some(path) => Some(
-            UnixStream::connect(&path)
-                .with_context(|| format!("no launcher at {}", path.display()))?,
-        ),
-        None => None,
-    };
-    let Some(launcher) = launcher else {
+    let Some(path) = std::env::var_os(SOCKET_ENV) else {
         return kinds::run(&spec, &signalled, &counts);
     };
+    let launcher =
+        UnixStream::connect(&path).with_context(|| format!("no launcher at {}", path.display()))?;
+    run_connected(&spec, &launcher, signalled, &counts)
+}
+
+fn run_connected(
+    spec: &NodeSpec,
+    launcher: &UnixStream,
+    signalled: Stop,
+    counts: &Counts,
+) -> anyhow::Result<()> {
     let name = std::env::var(NODE_ENV).unwrap_or_else(|_| spec.name.clone());
-    control::send(&launcher, &FromNode::Hello { node: name, pid: std::process::id() })?;
+    control::send(launcher, &FromNode::Hello { node: name, pid: std::process::id() })?;
     latency::watch();
-    let (stop, stopping) = (Stop::default(), Arc::new(OnceLock::new()));
-    listen(launcher.try_clone()?, stop.clone(), stopping.clone(), counts.clone())?;
-    stop_on_own_signal(signalled, stopping, stop.clone())?;
+
+    let shutdown = NodeShutdown::default();
+    thread::Builder::new().name("control".into()).spawn({
+        let launcher = launcher.try_clone()?;
+        let shutdown = shutdown.clone();
+        let counts = counts.clone();
+        move || obey_launcher(launcher, &shutdown, &counts)
+    })?;
+    thread::Builder::new().name("signals".into()).spawn({
+        let shutdown = shutdown.clone();
+        move || stop_on_own_signal(&signalled, &shutdown)
+    })?;
     let done = Stop::default();
-    let reporter = {
-        let (launcher, counts, done) = (launcher.try_clone()?, counts.clone(), done.clone());
-        // A flag of its own, which is never reset.
-        let signalled = Stop::on_signals()?;
-        std::thread::Builder::new()
-            .name("report".into())
-            .spawn(move || report(&launcher, &counts, &signalled, &done))?
-    };
-    let outcome = kinds::run(&spec, &stop, &counts);
+    let reporter = thread::Builder::new().name("report".into()).spawn({
+        let launcher = launcher.try_clone()?;
+        let counts = counts.clone();
+        let done = done.clone();
+        // The thread `signals` resets its flag, so the reporter needs one of its own.
+        let ever_signalled = Stop::on_signals()?;
+        move || send_reports(&launcher, &counts, &ever_signalled, &done)
+    })?;
+
+    let outcome = kinds::run(spec, &shutdown.stop, counts);
+
     done.set();
     // The reporter ends on `done`; its panic would not change what the node did.
     let _ = reporter.join();
     // A launcher that is gone needs no report.
-    let _ = send_times(&launcher);
-    let _ = control::send(&launcher, &FromNode::Final(counts.get()));
+    let _ = send_latencies(launcher);
+    let _ = control::send(launcher, &FromNode::Final(counts.get()));
     outcome
 }
 
@@ -84,97 +114,114 @@ pub fn exec(program: &[String]) -> anyhow::Result<()> {
     Err(error).with_context(|| format!("cannot run {program}"))
 }
 
-/// Waits until the launcher has given this process its priority, which all threads and children inherit.
+/// Waits until the launcher has given this process its priority, which all threads and children
+/// inherit.
 fn await_priority() -> anyhow::Result<()> {
     // Should the launcher be killed, this process drains and ends like on Ctrl-C.
     set_parent_process_death_signal(Some(Signal::TERM))
         .context("cannot tie this process to the launcher")?;
     if std::env::var_os(SOCKET_ENV).is_some() {
+        // The launcher closes standard input when it is done.
         std::io::stdin().read_line(&mut String::new())?;
     }
     Ok(())
 }
 
-/// Handles the launcher's messages. Stops the node on `stop`, or when the launcher is gone.
-fn listen(
-    launcher: UnixStream,
+#[derive(Clone, Default)]
+struct NodeShutdown {
+    /// The flag that stops this node.
     stop: Stop,
-    stopping: Arc<OnceLock<Instant>>,
-    counts: Counts,
-) -> std::io::Result<()> {
-    std::thread::Builder::new()
-        .name("control".into())
-        .spawn(move || {
-            for message in control::messages(launcher) {
-                match message {
-                    Ok(ToNode::Nodes(nodes)) => counts.meet(nodes),
-                    Ok(ToNode::Tune(tuning)) => counts.tune(tuning),
-                    Ok(ToNode::Tidy) => memory::release_unused(),
-                    Ok(ToNode::Stopping) => _ = stopping.set(Instant::now()),
-                    // An unknown message ends it, too.
-                    Ok(ToNode::Stop(_)) | Err(_) => break,
-                }
-            }
-            stop.set();
-        })
-        .map(drop)
+    /// When the launcher announced that it is stopping the whole run.
+    announced_at: Arc<OnceLock<Instant>>,
 }
 
-/// Stops the node on a signal, unless the launcher began `stopping` at about the same time. Then a service manager has signalled
-/// every process, and the launcher keeps the order in which recorders stop last.
-fn stop_on_own_signal(
-    signalled: Stop,
-    stopping: Arc<OnceLock<Instant>>,
-    stop: Stop,
-) -> std::io::Result<()> {
-    let watch = move || {
-        while !stop.is_set() {
-            std::thread::sleep(REPORT_INTERVAL);
-            if signalled.flag().swap(false, Ordering::AcqRel) {
-                let at = Instant::now();
-                stop.wait_or(|| stopping.get().is_some() || at.elapsed() >= SAME_SIGNAL_WINDOW);
-                if stopping.get().is_none_or(|since| at.duration_since(*since) > SAME_SIGNAL_WINDOW)
-                {
-                    stop.set();
-                }
+/// Handles the launcher's messages. Stops the node when it is told to, or when the launcher is
+/// gone.
+fn obey_launcher(launcher: UnixStream, shutdown: &NodeShutdown, counts: &Counts) {
+    for message in control::messages(launcher) {
+        match message {
+            Ok(ToNode::Nodes(nodes)) => counts.meet(nodes),
+            Ok(ToNode::Tune(tuning)) => counts.tune(tuning),
+            Ok(ToNode::Tidy) => memory::release_unused(),
+            Ok(ToNode::Stopping) => {
+                shutdown.announced_at.get_or_init(Instant::now);
             }
+            // An unknown message stops the node, too.
+            Ok(ToNode::Stop(_)) | Err(_) => break,
         }
-    };
-    std::thread::Builder::new().name("signals".into()).spawn(watch).map(drop)
+    }
+    shutdown.stop.set();
 }
 
-fn send_times(launcher: &UnixStream) -> std::io::Result<()> {
+/// Stops the node on a signal, unless the launcher announces its shutdown at about the same time.
+/// Then a service manager has signalled every process, and the launcher keeps the order in which
+/// recorders stop last.
+fn stop_on_own_signal(signalled: &Stop, shutdown: &NodeShutdown) {
+    let NodeShutdown { stop, announced_at } = shutdown;
+    while !stop.is_set() {
+        thread::sleep(SIGNAL_POLL_INTERVAL);
+        // The flag is reset, so that a later signal is judged by itself.
+        let has_signal = signalled.flag().swap(false, Ordering::AcqRel);
+        if !has_signal {
+            continue;
+        }
+
+        // The announcement may still be on its way.
+        let signalled_at = Instant::now();
+        stop.wait_or(|| {
+            announced_at.get().is_some() || signalled_at.elapsed() >= SAME_SIGNAL_WINDOW
+        });
+        let is_same_signal = announced_at
+            .get()
+            .is_some_and(|announced| signalled_at.duration_since(*announced) <= SAME_SIGNAL_WINDOW);
+        if !is_same_signal {
+            stop.set();
+        }
+    }
+}
+
+fn send_latencies(launcher: &UnixStream) -> std::io::Result<()> {
     let measured = latency::take();
     if measured.is_empty() { Ok(()) } else { control::send(launcher, &FromNode::Latency(measured)) }
 }
 
-fn report(launcher: &UnixStream, counts: &Counts, signalled: &Stop, done: &Stop) {
-    let (mut ready, mut timed) = (false, Instant::now());
+/// Reports until `done` is set. An error means that the launcher is gone.
+fn send_reports(
+    launcher: &UnixStream,
+    counts: &Counts,
+    signalled: &Stop,
+    done: &Stop,
+) -> std::io::Result<()> {
+    let mut has_sent_ready = false;
+    let mut latencies_sent_at = Instant::now();
     loop {
-        if timed.elapsed() >= LATENCY_INTERVAL {
-            timed = Instant::now();
+        if latencies_sent_at.elapsed() >= LATENCY_INTERVAL {
+            latencies_sent_at = Instant::now();
             // The next send detects a launcher that is gone.
-            let _ = send_times(launcher);
+            let _ = send_latencies(launcher);
         }
+
         let mut report = counts.get();
-        let (is_ready, was_signalled) = (report.ready, signalled.is_set());
+        let is_ready = report.ready;
+        let was_signalled = signalled.is_set();
+        // Assigning a key to any other kind of JSON value would panic.
         if was_signalled && (report.details.is_null() || report.details.is_object()) {
             report.details[SIGNALLED] = true.into();
         }
+
         // The report precedes `ready`, so the launcher already has the node's address.
-        if control::send(launcher, &FromNode::Stats(report)).is_err() {
-            return;
+        control::send(launcher, &FromNode::Stats(report))?;
+        if is_ready && !has_sent_ready {
+            has_sent_ready = true;
+            control::send(launcher, &FromNode::Ready(true))?;
         }
-        let is_new = is_ready && !std::mem::replace(&mut ready, true);
-        if is_new && control::send(launcher, &FromNode::Ready(true)).is_err() {
-            return;
-        }
-        let begun = Instant::now();
-        // Poll faster until ready, since other nodes wait for it.
-        let pause = if ready { REPORT_INTERVAL } else { REPORT_INTERVAL / 10 };
-        done.wait_or(|| begun.elapsed() >= pause || signalled.is_set() != was_signalled);
+
+        // A signal is reported at once, since a stopping launcher waits to hear of it.
+        let sent_at = Instant::now();
+        let pause = if has_sent_ready { REPORT_INTERVAL } else { STARTING_REPORT_INTERVAL };
+        done.wait_or(|| sent_at.elapsed() >= pause || signalled.is_set() != was_signalled);
         if done.is_set() {
-            return;
+            return Ok(());
         }
     }
 }

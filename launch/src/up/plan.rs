@@ -1,9 +1,15 @@
-//! What the launcher runs: a launch file's graph, resolved to processes.
+//! Resolves a launch file into the plan that the supervisor runs: for each node its program, its
+//! complete parameters, the hosts that it may run on, and what it waits for.
+//!
+//! The launch file calls a node by its short name, and the plan by its full name `site/name`. A
+//! "recorder" is a node that writes a recording: `record` or `serve`.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tidewire_graph::{
     Command, Deployment, Graph, Host, LOCAL, Node, Readiness, Resources, Respawn, RespawnPolicy,
 };
@@ -38,7 +44,7 @@ pub struct NodePlan {
     /// The site it belongs to; empty without sites.
     pub site: String,
     pub program: Program,
-    /// `None` for an external program.
+    /// An external program has no kind.
     pub kind: Option<&'static Kind>,
     pub phase: StopPhase,
     /// Full names of nodes that must be ready before this one starts.
@@ -47,25 +53,26 @@ pub struct NodePlan {
     pub respawn: Respawn,
     /// Environment variables on top of the launcher's.
     pub env: Vec<(String, String)>,
-    /// From asking it to stop to killing it.
+    /// The time between asking the node to stop and killing it.
     pub stop_timeout: Duration,
-    /// Where the site's samples are recorded, for recorders.
+    /// The folder of the recording, if the node records topics.
     pub recording: Option<PathBuf>,
-    /// The demand that its launch file declares.
-    pub asked: Demand,
-    /// The same with the defaults of its kind.
+    /// The resources that the launch file requests for the node.
+    pub declared_demand: Demand,
+    /// The requested resources, completed with the defaults of the node's kind.
     pub demand: Demand,
-    /// Names of the hosts it may run on; never none.
+    /// The names of the hosts that the node may run on. The list is never empty.
     pub hosts: Vec<String>,
     /// Full name of the recorder whose folder it reads and whose host it shares.
-    pub beside: Option<String>,
-    /// The bus on which steps are published for it. `None` for a program that declares no resources, which may not use a bus at all.
+    pub colocated_with: Option<String>,
+    /// The bus on which the resource manager publishes its steps for this node. A program that
+    /// declares no resources has none, since it may not use a bus at all.
     pub bus: Option<BusSpec>,
 }
 
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Every node after those it needs.
+    /// Every node comes after those that it needs.
     pub nodes: Vec<NodePlan>,
     /// The remote hosts.
     pub hosts: Vec<Host>,
@@ -73,23 +80,24 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Recorders without a folder of their own record under the run's, one folder per site. `types` are IDL search paths for all
-    /// nodes.
+    /// Recorders without a folder of their own record under the run's, one folder per site. `types`
+    /// are IDL search paths for all nodes.
     pub fn new(
-        all: &Deployment,
+        deployment: &Deployment,
         folders: Folders,
         types: &[PathBuf],
         management: Management,
     ) -> Self {
-        let plan = |node| plan(all, node, &folders.output, types, management);
+        let planner = NodePlanner { deployment, output: &folders.output, types, management };
         Self {
-            nodes: all.graph.nodes.iter().map(plan).collect(),
-            hosts: all.hosts.clone(),
+            nodes: deployment.graph.nodes.iter().map(|node| planner.plan(node)).collect(),
+            hosts: deployment.hosts.clone(),
             folders,
         }
     }
 
-    /// Whether the run ends by itself once its sources have: it has some, and none of them is endless.
+    /// Whether the run ends by itself once its sources have: it has some, and none of them is
+    /// endless.
     pub fn has_finite_sources(&self) -> bool {
         let mut sources =
             self.nodes.iter().filter(|node| node.phase == StopPhase::Source).peekable();
@@ -116,107 +124,144 @@ impl NodePlan {
 }
 
 /// The hosts that a node may run on.
-pub fn hosts(all: &Deployment, node: &Node) -> Vec<String> {
-    let named = all.wishes.get(&node.name).map(|it| it.hosts.clone()).unwrap_or_default();
-    let others = all.hosts.iter().map(|host| host.name.clone());
-    match beside(all, node) {
-        Some(recorder) => hosts(all, recorder),
-        None if !named.is_empty() => named,
-        None => [LOCAL.to_owned()]
-            .into_iter()
-            .chain(others.filter(|_| {
-                kinds::of(node).is_none_or(|(kind, _)| kind.placement == Placement::AnyHost)
-            }))
-            .collect(),
+pub fn hosts(deployment: &Deployment, node: &Node) -> Vec<String> {
+    if let Some(recorder) = colocated_with(deployment, node) {
+        return hosts(deployment, recorder);
+    }
+    let named = named_hosts(deployment, node);
+    if !named.is_empty() {
+        return named.to_vec();
+    }
+
+    let mut hosts = vec![LOCAL.to_owned()];
+    let runs_anywhere =
+        kinds::of(node).is_none_or(|(kind, _)| kind.placement == Placement::AnyHost);
+    if runs_anywhere {
+        hosts.extend(deployment.hosts.iter().map(|host| host.name.clone()));
+    }
+    hosts
+}
+
+/// The hosts that the launch file names for a node.
+fn named_hosts<'d>(deployment: &'d Deployment, node: &Node) -> &'d [String] {
+    deployment.wishes.get(&node.name).map_or(&[], |placement| &placement.hosts)
+}
+
+/// What the plans of all nodes have in common.
+struct NodePlanner<'a> {
+    deployment: &'a Deployment,
+    /// The run's folder.
+    output: &'a Path,
+    /// IDL search paths for all nodes.
+    types: &'a [PathBuf],
+    management: Management,
+}
+
+impl NodePlanner<'_> {
+    fn plan(&self, node: &Node) -> NodePlan {
+        let deployment = self.deployment;
+        let kind = kinds::of(node).map(|(kind, _)| kind);
+        let declared_demand = demand::declared(deployment, node);
+        let resources = declared_demand.resources;
+
+        let program = match &node.command {
+            Command::Executable { argv, cwd } => Program::External {
+                argv: argv.clone(),
+                cwd: cwd.clone(),
+                domain: program_domain::to_pass(deployment, node),
+            },
+            Command::Builtin { kind, params } => {
+                Program::Builtin(Box::new(self.spec(node, kind, params.clone(), resources)))
+            }
+        };
+        let uses_bus = matches!(program, Program::Builtin(_)) || resources != Resources::default();
+        let bus = uses_bus.then(|| BusSpec {
+            domain: node.domain,
+            network: network(node),
+            qos: node.qos.clone(),
+            obeys_ros: false,
+        });
+
+        NodePlan {
+            name: node.participant_name(),
+            site: node.site.clone().unwrap_or_default(),
+            program,
+            kind,
+            phase: kind.map_or(StopPhase::Source, |kind| kind.stop_phase),
+            needs: node.needs.iter().map(|name| self.full_name(name)).collect(),
+            readiness: node.readiness.clone(),
+            respawn: node.respawn.clone(),
+            env: node.env.clone(),
+            stop_timeout: node.stop_timeout,
+            recording: records_topics(node).then(|| recording_dir(node, self.output)),
+            demand: demand::with_defaults(node, declared_demand.clone()),
+            declared_demand,
+            hosts: hosts(deployment, node),
+            colocated_with: colocated_with(deployment, node).map(Node::participant_name),
+            bus,
+        }
+    }
+
+    /// All that the process of a built-in node is told.
+    fn spec(
+        &self,
+        node: &Node,
+        kind_name: &str,
+        mut params: ParamMap,
+        resources: Resources,
+    ) -> NodeSpec {
+        let mut remap = BTreeMap::new();
+        if let Some(kind) = kinds::find(kind_name) {
+            self.add_defaults(node, kind, &mut params);
+            for topic in kind.remapped_topics(&params) {
+                let name_on_bus = node.topic(&topic);
+                remap.insert(topic, name_on_bus);
+            }
+        }
+        let mut types = self.types.to_vec();
+        types.extend(take_types(&mut params));
+
+        let is_managed = self.management != Management::Off;
+        NodeSpec {
+            name: node.participant_name(),
+            kind: kind_name.to_owned(),
+            domain: node.domain,
+            network: network(node),
+            types,
+            qos: node.qos.clone(),
+            remap,
+            wait_for: awaited_recorders(&self.deployment.graph, node),
+            params: params.into(),
+            resources: if is_managed { resources } else { Resources::default() },
+            was_at: None,
+        }
+    }
+
+    /// Adds the parameters whose defaults depend on the launch file or on the run's folder.
+    fn add_defaults(&self, node: &Node, kind: &Kind, params: &mut ParamMap) {
+        let graph = &self.deployment.graph;
+        let output = self.output;
+        if kind.stop_phase == StopPhase::Recorder {
+            params.insert("dir".into(), recording_dir(node, output).display().to_string().into());
+        }
+        let recording = recording_for(graph, node, output);
+        let launch = LaunchContext { graph, node, output, recording: recording.as_deref() };
+        (kind.hooks.defaults)(&launch, params);
+    }
+
+    fn full_name(&self, name: &str) -> String {
+        self.deployment.graph.node(name).map_or_else(|| name.to_owned(), Node::participant_name)
     }
 }
 
-fn plan(
-    all: &Deployment,
-    node: &Node,
-    output: &Path,
-    types: &[PathBuf],
-    management: Management,
-) -> NodePlan {
-    let (graph, asked) = (&all.graph, demand::asked(all, node));
-    let network = Network { interfaces: node.interfaces.clone(), peers: node.peers.clone() };
-    let is_known =
-        matches!(node.command, Command::Builtin { .. }) || asked.resources != Resources::default();
-    let bus = is_known.then(|| BusSpec {
-        domain: node.domain,
-        network: network.clone(),
-        qos: node.qos.clone(),
-        obeys_ros: false,
-    });
-    let name = node.participant_name();
-    let site = node.site.clone().unwrap_or_default();
-    let full =
-        |name: &String| graph.node(name).map_or_else(|| name.clone(), Node::participant_name);
-    let kind = kinds::of(node).map(|(kind, _)| kind);
-    let recording = records_topics(node).then(|| folder(node, output));
-    let program = match &node.command {
-        Command::Executable { argv, cwd } => {
-            let domain = program_domain::of(all, node);
-            Program::External { argv: argv.clone(), cwd: cwd.clone(), domain }
-        }
-        Command::Builtin { kind: kind_name, params } => {
-            let (mut params, mut written) = (params.clone(), Vec::new());
-            if let Some(kind) = kind {
-                if kind.stop_phase == StopPhase::Recorder {
-                    params.insert("dir".into(), folder(node, output).display().to_string().into());
-                }
-                let recording = recording_for(graph, node, output);
-                let launch = LaunchContext { graph, node, output, recording: recording.as_deref() };
-                (kind.hooks.defaults)(&launch, &mut params);
-                written = kind.remapped_topics(&params);
-            }
-            let spec = NodeSpec {
-                name: name.clone(),
-                kind: kind_name.clone(),
-                domain: node.domain,
-                network,
-                types: types.iter().cloned().chain(take_types(&mut params)).collect(),
-                qos: node.qos.clone(),
-                remap: written
-                    .into_iter()
-                    .map(|topic| (topic.clone(), node.topic(&topic)))
-                    .collect(),
-                wait_for: wait_for(graph, node),
-                params: params.into(),
-                resources: if management == Management::Off {
-                    Resources::default()
-                } else {
-                    asked.resources
-                },
-                was_at: None,
-            };
-            Program::Builtin(Box::new(spec))
-        }
-    };
-    NodePlan {
-        name,
-        site,
-        program,
-        kind,
-        phase: kind.map_or(StopPhase::Source, |kind| kind.stop_phase),
-        needs: node.needs.iter().map(full).collect(),
-        readiness: node.readiness.clone(),
-        respawn: node.respawn.clone(),
-        env: node.env.clone(),
-        stop_timeout: node.stop_timeout,
-        recording,
-        demand: demand::with_defaults(node, asked.clone()),
-        asked,
-        hosts: hosts(all, node),
-        beside: beside(all, node).map(Node::participant_name),
-        bus,
-    }
+fn network(node: &Node) -> Network {
+    Network { interfaces: node.interfaces.clone(), peers: node.peers.clone() }
 }
 
 /// Removes a node's IDL search paths from its parameters.
 pub fn take_types(params: &mut ParamMap) -> Vec<PathBuf> {
-    let list = params.remove(kind::TYPES).unwrap_or_default();
-    list.as_array().into_iter().flatten().filter_map(|it| it.as_str()).map(PathBuf::from).collect()
+    let Some(Value::Array(paths)) = params.remove(kind::TYPES) else { return Vec::new() };
+    paths.iter().filter_map(Value::as_str).map(PathBuf::from).collect()
 }
 
 /// Whether a node records the topics of its site.
@@ -225,28 +270,35 @@ pub fn records_topics(node: &Node) -> bool {
 }
 
 /// The recorder whose host a node must share, unless the node names a host or a folder.
-fn beside<'g>(all: &'g Deployment, node: &Node) -> Option<&'g Node> {
+fn colocated_with<'g>(deployment: &'g Deployment, node: &Node) -> Option<&'g Node> {
     let (kind, params) = kinds::of(node)?;
-    let is_free = all.wishes.get(&node.name).is_none_or(|it| it.hosts.is_empty());
-    let follows =
-        is_free && kind.placement == Placement::WithRecorder && !params.contains_key("dir");
-    recorder(&all.graph, node).filter(|_| follows)
+    let follows_recorder = kind.placement == Placement::WithRecorder
+        && named_hosts(deployment, node).is_empty()
+        && !params.contains_key("dir");
+    if follows_recorder { queried_recorder(&deployment.graph, node) } else { None }
 }
 
-/// The folder of a recorder's recording: its `dir`, else named after the site whose topics it records, else after the node.
-fn folder(node: &Node, output: &Path) -> PathBuf {
-    let name = node.site.as_ref().filter(|_| records_topics(node)).unwrap_or(&node.name);
-    let dir = kinds::of(node).and_then(|(_, params)| params.get("dir")?.as_str());
-    dir.map_or_else(|| output.join(name), PathBuf::from)
+/// The folder of a recorder's recording: its `dir`, else named after the site whose topics it
+/// records, else after the node.
+fn recording_dir(node: &Node, output: &Path) -> PathBuf {
+    if let Some((_, params)) = kinds::of(node)
+        && let Some(Value::String(dir)) = params.get("dir")
+    {
+        return dir.into();
+    }
+    match &node.site {
+        Some(site) if records_topics(node) => output.join(site),
+        _ => output.join(&node.name),
+    }
 }
 
-/// See [`LaunchContext::recording`].
+/// The recording that a node queries unless it names one.
 pub fn recording_for(graph: &Graph, node: &Node, output: &Path) -> Option<PathBuf> {
-    recorder(graph, node).map(|recorder| folder(recorder, output))
+    queried_recorder(graph, node).map(|recorder| recording_dir(recorder, output))
 }
 
 /// The recorder that a node queries: one that it needs, else the first of its site.
-fn recorder<'g>(graph: &'g Graph, node: &Node) -> Option<&'g Node> {
+fn queried_recorder<'g>(graph: &'g Graph, node: &Node) -> Option<&'g Node> {
     let is_recorder = |other: &&Node| {
         kinds::of(other).is_some_and(|(kind, _)| kind.stop_phase == StopPhase::Recorder)
     };
@@ -255,8 +307,9 @@ fn recorder<'g>(graph: &'g Graph, node: &Node) -> Option<&'g Node> {
     needed.or_else(|| recorders.find(|other| other.site == node.site))
 }
 
-/// The recorders that a node needs. Samples written before their readers exist would be missing from the recording.
-fn wait_for(graph: &Graph, node: &Node) -> Vec<String> {
+/// The recorders whose readers a node waits for before it writes. Samples written before their
+/// readers exist would be missing from the recording.
+fn awaited_recorders(graph: &Graph, node: &Node) -> Vec<String> {
     // Members of a cluster read over DDS only, where participants have no names.
     let is_alone = |other: &Node| kinds::of(other).is_some_and(|(_, params)| !is_clustered(params));
     let needed = node.needs.iter().filter_map(|need| graph.node(need));
@@ -287,9 +340,9 @@ mod tests {
                       pump: {kind: pump, site: a}\n  \
                       eyes: {kind: view, site: a, host: any}\n";
         let options = tidewire_graph::Options { kinds: &kinds::SCHEMAS, ..Default::default() };
-        let all = Deployment::parse("a.yaml", text, &options).unwrap();
+        let deployment = Deployment::parse("a.yaml", text, &options).unwrap();
         let hosts: Vec<String> =
-            all.graph.nodes.iter().map(|node| hosts(&all, node).join(" ")).collect();
+            deployment.graph.nodes.iter().map(|node| hosts(&deployment, node).join(" ")).collect();
         assert_eq!(hosts, ["local", "edge", "edge", "local edge", "local edge"]);
     }
 
@@ -298,8 +351,8 @@ mod tests {
         let ends = |nodes: &str| {
             let text = format!("nodes: {{rec: {{kind: record}}, {nodes}}}");
             let options = tidewire_graph::Options { kinds: &kinds::SCHEMAS, ..Default::default() };
-            let all = Deployment::parse("a.yaml", &text, &options).unwrap();
-            Plan::new(&all, Folders::default(), &[], Management::Off).has_finite_sources()
+            let deployment = Deployment::parse("a.yaml", &text, &options).unwrap();
+            Plan::new(&deployment, Folders::default(), &[], Management::Off).has_finite_sources()
         };
         assert!(ends("a: {kind: csv, params: {file: a.csv}}, b: {run: [sleep, '1']}"));
         assert!(ends("a: {kind: replay, params: {dir: a}}"));
@@ -321,20 +374,23 @@ mod tests {
                       gong: {kind: alert, site: lab, needs: db, params: {rules: r.yaml, output: gong}}\n  \
                       other: {run: [sleep, '1'], site: lab}\n";
         let options = tidewire_graph::Options { kinds: &kinds::SCHEMAS, ..Default::default() };
-        let all = Deployment::parse("a.yaml", text, &options).unwrap();
+        let deployment = Deployment::parse("a.yaml", text, &options).unwrap();
         let plan = Plan::new(
-            &all,
+            &deployment,
             Folders { output: "out".into(), ..Folders::default() },
             &[],
             Management::Adaptive,
         );
-        let node = |name: &str| plan.nodes.iter().find(|n| n.name == name).unwrap();
+        let node = |name: &str| plan.nodes.iter().find(|node| node.name == name).unwrap();
         let spec = |name: &str| match &node(name).program {
             Program::Builtin(spec) => spec.clone(),
             Program::External { .. } => panic!("{name} is built in"),
         };
         assert!(
-            plan.nodes.iter().filter_map(|it| it.recording.as_ref()).eq([Path::new("out/plant")])
+            plan.nodes
+                .iter()
+                .filter_map(|node| node.recording.as_ref())
+                .eq([Path::new("out/plant")])
         );
         assert_eq!(spec("plant/rec").params["dir"], "out/plant");
         assert_eq!(spec("plant/db").params["dir"], "out/db");

@@ -1,4 +1,9 @@
-//! The protocol between the supervisor and a host supervisor. Between hosts each message is a line of JSON.
+//! The protocol between the launcher's supervisor, which decides what runs where, and the host
+//! supervisors, which own the processes.
+//!
+//! Between hosts each message is a line of JSON: the other host sends a [`Greeting`], the launcher
+//! answers with a [`HostConfig`], and then [`Request`]s and [`HostEvent`]s flow. The serde names
+//! are that wire format. In a message about a node, the first string is the node's full name.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,7 +24,7 @@ pub enum Management {
     /// Nodes get what they declare, and a controller adapts that to the load.
     #[default]
     Adaptive,
-    /// They get what they declare.
+    /// Nodes get what they declare, whatever the load.
     Frozen,
     /// Only `nice` and CPU pinning apply.
     Off,
@@ -45,12 +50,15 @@ pub struct HostConfig {
     pub management: Management,
     /// Where the logs of its nodes go.
     pub logs: PathBuf,
+    /// The name of the DDS implementation for the nodes.
     pub backend: String,
-    /// The user has named none, so each node has its own default: programs on `tidewire-bus` may have RustDDS alone. Agents of
-    /// earlier releases do not know this field, and take `backend`.
+    /// The user has named no backend, so each node has its own default: programs on `tidewire-bus`
+    /// may have RustDDS alone. Agents of earlier releases do not know this field, and take
+    /// `backend`.
     #[serde(default)]
     pub is_backend_default: bool,
-    /// After this long without a message the other side counts as dead; `None` on the launcher's own host.
+    /// After this long without a message the other side counts as dead; `None` on the launcher's
+    /// own host.
     pub timeout: Option<Duration>,
 }
 
@@ -59,9 +67,12 @@ pub struct HostConfig {
 #[serde(rename_all = "snake_case")]
 pub enum Request {
     Start(Box<Start>),
+    /// The node has finished starting, so the resource manager may throttle it.
     Ready(String),
+    /// Pass this message on to the node.
     #[serde(rename = "tell")]
     Forward(String, ToNode),
+    /// Ask the node to finish its work and exit.
     Stop(String),
     Kill(String),
     /// The run is ending: stop adapting resources.
@@ -73,28 +84,33 @@ pub enum Request {
     Heartbeat,
 }
 
+/// All that a host needs to start a node.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Start {
-    /// Full name.
+    /// The node's full name.
     pub node: String,
     pub program: Program,
     pub env: Vec<(String, String)>,
     pub demand: Demand,
-    /// Where steps are published for it.
+    /// Where the resource manager's steps are published for this node.
     pub bus: Option<BusSpec>,
-    /// Its input files: the path of each, and its contents in Base64; `None` for a folder.
+    /// The node's input files, if it runs on another host.
     #[serde(rename = "luggage")]
-    pub files: Vec<(PathBuf, Option<String>)>,
+    pub files: Vec<StagedFile>,
 }
+
+/// A path on the node's host, with the file's content in Base64, or with `None` for a folder.
+pub type StagedFile = (PathBuf, Option<String>);
 
 /// From a host supervisor to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HostEvent {
-    /// The first event.
+    /// The first event says which means of managing resources the host allows.
     Hello(Abilities),
-    /// Once a second.
+    /// The load of the host and its nodes, once a second.
     Read(Reading),
+    /// The changes that the resource manager has made to the nodes' settings.
     Steps(Vec<Step>),
     /// A node has a process.
     Started(String),
@@ -104,19 +120,33 @@ pub enum HostEvent {
     Message(String, FromNode),
     /// What a node has logged, from another host.
     Logged(String, String),
-    /// Follows all messages of the node.
+    /// A node's process has ended. This follows all its messages.
     Ended(String, End),
+    /// The answer to [`Request::Audit`].
     Audited(Result<Audit, String>),
     #[serde(rename = "beat")]
     Heartbeat,
 }
 
+/// How a node's process has ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct End {
-    /// `None` if a signal has ended it.
+    /// The exit code, or `None` if a signal has ended the process.
     pub code: Option<i32>,
-    /// As text.
+    /// A description for the user, such as `signal 9`.
     pub how: String,
     /// It was killed for its memory use, or its host was lost.
     pub is_forced: bool,
+}
+
+impl End {
+    /// Whether this is anything but a voluntary exit with code 0.
+    pub fn is_failure(&self) -> bool {
+        self.is_forced || self.code != Some(0)
+    }
+
+    /// Whether the process has exited with another code than 0. A signal gives no code.
+    pub fn has_error_code(&self) -> bool {
+        self.code.is_some_and(|code| code != 0)
+    }
 }

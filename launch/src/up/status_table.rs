@@ -1,78 +1,107 @@
-//! The status of a run: a table redrawn in place on a terminal, a line every few seconds elsewhere.
+//! Shows the status of a run from the reports of its nodes: as a table that is redrawn in place on
+//! a terminal, and as two lines every few seconds elsewhere.
+//!
+//! A "step" is a change that the resource manager has made to a node's setting.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use tidewire_resources::Step;
 
-use super::run::Display;
-use super::supervisor::{Host, Node, State, Supervisor};
-use crate::base::output::{bytes, columns, count, micros, paint, plain, table};
+use super::display::Display;
+use super::supervisor::{NodeState, SupervisedHost, SupervisedNode, Supervisor};
+use crate::base::output::{DIM, RED, YELLOW, bytes, columns, count, micros, paint, plain, table};
 use crate::base::wrap::wrap;
 use crate::base::{Screen, TopicReport};
 use crate::kinds::kind::{NodeRole, StopPhase};
 
+// How often the status is shown, by where it goes.
+const TERMINAL_INTERVAL: Duration = Duration::from_millis(500);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A terminal shows this many of the latest steps below the table.
+const STEPS_BELOW_TABLE: usize = 3;
+
 pub struct StatusTable {
     screen: Screen,
     display: Display,
-    drawn: Instant,
-    every: Duration,
-    before: BTreeMap<(String, String), u64>,
-    begun: Instant,
-    /// Steps that have been printed.
-    changes: u64,
+    /// The run's time limit, or zero without one.
+    limit: Duration,
+    clock_start: Instant,
+    drawn_at: Instant,
+    /// The samples of each topic at the last drawing, from which the rates follow.
+    drawn_samples: BTreeMap<SiteTopic, u64>,
+    /// How many steps there had been at the last drawing.
+    drawn_steps: u64,
 }
 
-/// One topic at one site, all nodes together.
-#[derive(Clone, Debug, Default)]
-struct Row {
-    written: u64,
-    kept: TopicReport,
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct SiteTopic {
+    site: String,
+    topic: String,
 }
+
+impl SiteTopic {
+    fn new(node: &SupervisedNode, topic: &str) -> Self {
+        Self { site: node.plan.site.clone(), topic: topic.to_owned() }
+    }
+}
+
+/// One topic at one site.
+#[derive(Default)]
+struct TopicRow {
+    /// The samples that all nodes of the site have written.
+    written: u64,
+    /// The counts of the site's recorder, or of the last one if there are several.
+    recorder: TopicReport,
+    samples_per_s: f64,
+}
+
+type TopicRows = BTreeMap<SiteTopic, TopicRow>;
 
 impl StatusTable {
     /// A table on standard output, unless the display is quiet.
-    pub fn new(display: Display) -> Self {
+    pub fn new(display: Display, limit: Duration) -> Self {
         let screen = Screen::new();
-        let every = Duration::from_millis(if screen.live() { 500 } else { 5000 });
         let now = Instant::now();
-        Self { screen, display, drawn: now, every, before: BTreeMap::new(), begun: now, changes: 0 }
+        Self {
+            screen,
+            display,
+            limit,
+            clock_start: now,
+            drawn_at: now,
+            drawn_samples: BTreeMap::new(),
+            drawn_steps: 0,
+        }
     }
 
-    /// Time counts from here.
-    pub fn begin(&mut self) {
-        self.begun = Instant::now();
+    /// The time that is shown counts from now.
+    pub fn restart_clock(&mut self) {
+        self.clock_start = Instant::now();
     }
 
-    /// Draws, if it is time.
-    pub fn draw(&mut self, supervisor: &Supervisor, limit: Duration) {
-        let nodes = &supervisor.nodes;
-        let since = self.drawn.elapsed();
-        if self.display.quiet || since < self.every {
+    /// Draws the status, if that is due.
+    pub fn draw(&mut self, supervisor: &Supervisor) {
+        let interval = if self.screen.live() { TERMINAL_INTERVAL } else { LOG_INTERVAL };
+        let elapsed = self.drawn_at.elapsed();
+        if self.display.quiet || elapsed < interval {
             return;
         }
-        self.drawn = Instant::now();
-        let rows = rows(nodes);
-        let rates: BTreeMap<_, f64> = rows
-            .iter()
-            .map(|(key, row)| {
-                let now = row.written.max(row.kept.received);
-                let before = self.before.insert(key.clone(), now).unwrap_or(0);
-                (key.clone(), now.saturating_sub(before) as f64 / since.as_secs_f64())
-            })
-            .collect();
-        let new = (supervisor.changes - std::mem::replace(&mut self.changes, supervisor.changes))
-            as usize;
-        let last = |count| {
-            let count = if self.display.steps { count } else { 0 };
-            supervisor.steps.iter().take(count).rev().map(step).collect::<String>()
-        };
+        self.drawn_at = Instant::now();
+
+        let nodes = &supervisor.nodes;
+        let mut rows = topic_rows(nodes);
+        self.update_rates(&mut rows, elapsed);
+        let new_steps = (supervisor.changes - self.drawn_steps) as usize;
+        self.drawn_steps = supervisor.changes;
+
         let text = if self.screen.live() {
-            let hosts: String = supervisor.hosts.iter().map(host).collect();
-            let below = paint("2", &[hosts, last(3)].concat());
-            [full(nodes, &rows, &rates, self.begun, limit), below].concat()
+            let mut footer: String = supervisor.hosts.iter().map(host_line).collect();
+            footer += &self.step_lines(supervisor, STEPS_BELOW_TABLE);
+            [self.full_status(nodes, &rows), paint(DIM, &footer)].concat()
         } else {
-            wrap(&[last(new), brief(nodes, &rows, &rates, self.begun)].concat(), columns())
+            let steps = self.step_lines(supervisor, new_steps);
+            wrap(&[steps, self.brief_status(nodes, &rows)].concat(), columns())
         };
         self.screen.put(&text);
     }
@@ -82,38 +111,123 @@ impl StatusTable {
             self.screen.clear();
         }
     }
+
+    fn update_rates(&mut self, rows: &mut TopicRows, elapsed: Duration) {
+        for (key, row) in rows {
+            // Only the recorder counts the samples of programs that do not report.
+            let samples = row.written.max(row.recorder.received);
+            let before = self.drawn_samples.insert(key.clone(), samples).unwrap_or(0);
+            row.samples_per_s = samples.saturating_sub(before) as f64 / elapsed.as_secs_f64();
+        }
+    }
+
+    /// The latest `count` steps, the oldest first, if steps are displayed.
+    fn step_lines(&self, supervisor: &Supervisor, count: usize) -> String {
+        if !self.display.steps {
+            return String::new();
+        }
+        supervisor.steps.iter().take(count).rev().map(step_line).collect()
+    }
+
+    /// The status for a terminal: the topics, the totals, and the status line of each node.
+    fn full_status(&self, nodes: &[SupervisedNode], rows: &TopicRows) -> String {
+        let headers =
+            ["SITE", "TOPIC", ">RATE", ">P50?", ">P99?", ">RECORDED", ">PAYLOAD?", ">TO DISK"];
+        let mut text = table(&headers, rows.iter().map(|(key, row)| cells(key, row)));
+        text += &format!(
+            "\n{}  {}\n{:.0} samples/s  {} on disk  lag {:.0} ms  {}\n",
+            self.clock_text(),
+            states_text(nodes),
+            total_rate(rows),
+            bytes(disk_bytes(nodes)),
+            worst_lag_ms(nodes),
+            anomalies_text(nodes),
+        );
+        for node in nodes.iter().filter(|node| !node.report.note.is_empty()) {
+            text += &paint(DIM, &format!("{}: {}\n", node.plan.name, plain(&node.report.note)));
+        }
+        text
+    }
+
+    /// The status for a log: the totals, and the worst latencies of any topic.
+    fn brief_status(&self, nodes: &[SupervisedNode], rows: &TopicRows) -> String {
+        let mut worst_p50 = 0.0_f64;
+        let mut worst_p99 = 0.0_f64;
+        for [p50, p99] in rows.values().filter_map(|row| row.recorder.latency_us) {
+            worst_p50 = worst_p50.max(p50);
+            worst_p99 = worst_p99.max(p99);
+        }
+        format!(
+            "{:4.0} s  {}  {:.0} samples/s  recorded {} ({})\n        \
+             latency p50 {} p99 {}  lag {:.0} ms  {}\n",
+            self.clock_start.elapsed().as_secs_f64(),
+            states_text(nodes),
+            total_rate(rows),
+            count(rows.values().map(|row| row.recorder.recorded).sum()),
+            bytes(disk_bytes(nodes)),
+            micros(worst_p50),
+            micros(worst_p99),
+            worst_lag_ms(nodes),
+            anomalies_text(nodes),
+        )
+    }
+
+    fn clock_text(&self) -> String {
+        let seconds = self.clock_start.elapsed().as_secs_f64();
+        if self.limit.is_zero() {
+            format!("{seconds:.0} s, Ctrl-C stops")
+        } else {
+            format!("{seconds:.0} of {:.0} s", self.limit.as_secs_f64())
+        }
+    }
 }
 
-fn rows(nodes: &[Node]) -> BTreeMap<(String, String), Row> {
-    let mut rows: BTreeMap<(String, String), Row> = BTreeMap::new();
+fn topic_rows(nodes: &[SupervisedNode]) -> TopicRows {
+    let mut rows = TopicRows::new();
     for node in nodes {
-        let mut topics: Vec<_> = node.topics().collect();
-        topics.sort();
-        topics.dedup();
-        for topic in topics {
-            let row = rows.entry((node.plan.site.clone(), topic.clone())).or_default();
-            let report = node.topic(topic);
-            row.written += report.written;
+        let distinct_topics: BTreeSet<&String> = node.topics().collect();
+        for topic in distinct_topics {
+            let row = rows.entry(SiteTopic::new(node, topic)).or_default();
+            let counts = node.counts_on(topic);
+            row.written += counts.written;
             if node.plan.phase == StopPhase::Recorder {
-                row.kept = report;
+                row.recorder = counts;
             }
         }
     }
-    // Rows of windows carry the time of their window, so their age is not a latency.
+
+    // The rows of a continuous query carry the time of their window, so their age is not a latency.
     for node in nodes.iter().filter(|node| node.has_role(NodeRole::WritesWindows)) {
         for topic in node.topics() {
-            if let Some(row) = rows.get_mut(&(node.plan.site.clone(), topic.clone())) {
-                row.kept.latency_us = None;
+            if let Some(row) = rows.get_mut(&SiteTopic::new(node, topic)) {
+                row.recorder.latency_us = None;
             }
         }
     }
     rows
 }
 
-fn host(host: &Host) -> String {
-    let Some(load) = host.reading.as_ref().map(|it| it.load) else {
-        return format!("{}: unreachable\n", host.name);
+fn cells(key: &SiteTopic, row: &TopicRow) -> Vec<String> {
+    let [p50, p99] = match row.recorder.latency_us {
+        Some(latencies) => latencies.map(micros),
+        None => ["-".into(), "-".into()],
     };
+    let on_the_way_to_disk = row.written.saturating_sub(row.recorder.recorded);
+    vec![
+        key.site.clone(),
+        key.topic.clone(),
+        format!("{:.0}/s", row.samples_per_s),
+        p50,
+        p99,
+        count(row.recorder.recorded),
+        bytes(row.recorder.bytes),
+        count(on_the_way_to_disk),
+    ]
+}
+
+fn host_line(host: &SupervisedHost) -> String {
+    let Some(reading) = &host.reading else { return format!("{}: unreachable\n", host.name) };
+    let load = reading.load;
     format!(
         "{}: {:.1} of {} CPUs free, {} available\n",
         host.name,
@@ -123,114 +237,39 @@ fn host(host: &Host) -> String {
     )
 }
 
-fn step(Step { node, setting, before, after, reason, .. }: &Step) -> String {
+fn step_line(Step { node, setting, before, after, reason, .. }: &Step) -> String {
     format!("{}\n", plain(&format!("{node} {setting}: {before} → {after} ({reason})")))
 }
 
-fn states(nodes: &[Node]) -> String {
-    let mut parts = Vec::new();
-    let ready = nodes.iter().filter(|n| n.state == State::Ready).count();
-    parts.push(format!("{ready} of {} nodes up", nodes.len()));
+fn states_text(nodes: &[SupervisedNode]) -> String {
+    let ready = nodes.iter().filter(|node| node.state == NodeState::Ready).count();
+    let mut parts = vec![format!("{ready} of {} nodes up", nodes.len())];
     for node in nodes {
+        let name = &node.plan.name;
         match node.state {
-            State::Failed => parts.push(paint("31", &format!("{} failed", node.plan.name))),
-            State::Backoff(_) => parts.push(paint("33", &format!("{} restarts", node.plan.name))),
+            NodeState::Failed => parts.push(paint(RED, &format!("{name} failed"))),
+            NodeState::Backoff(_) => parts.push(paint(YELLOW, &format!("{name} restarts"))),
             _ => {}
         }
     }
     parts.join(", ")
 }
 
-fn anomalies(nodes: &[Node]) -> u64 {
+fn anomalies_text(nodes: &[SupervisedNode]) -> String {
     let detectors = nodes.iter().filter(|node| node.has_role(NodeRole::WritesAnomalies));
-    detectors.filter_map(|node| node.report.details["anomalies"].as_u64()).sum()
+    let number: u64 = detectors.filter_map(|node| node.report.details["anomalies"].as_u64()).sum();
+    if number == 1 { "1 anomaly".to_owned() } else { format!("{number} anomalies") }
 }
 
-fn anomalies_text(nodes: &[Node]) -> String {
-    match anomalies(nodes) {
-        1 => "1 anomaly".to_owned(),
-        number => format!("{number} anomalies"),
-    }
+fn total_rate(rows: &TopicRows) -> f64 {
+    // `sum` would start at -0.0, which an empty table would print with its sign.
+    rows.values().fold(0.0, |sum, row| sum + row.samples_per_s)
 }
 
-fn lag_ms(nodes: &[Node]) -> f64 {
-    nodes.iter().map(|n| n.report.lag_ms).fold(0.0, f64::max)
+fn worst_lag_ms(nodes: &[SupervisedNode]) -> f64 {
+    nodes.iter().map(|node| node.report.lag_ms).fold(0.0, f64::max)
 }
 
-fn disk(nodes: &[Node]) -> u64 {
-    nodes.iter().map(|n| n.report.bytes_on_disk).sum()
-}
-
-fn clock(begun: Instant, limit: Duration) -> String {
-    let now = begun.elapsed().as_secs_f64();
-    if limit.is_zero() {
-        format!("{now:.0} s, Ctrl-C stops")
-    } else {
-        format!("{now:.0} of {:.0} s", limit.as_secs_f64())
-    }
-}
-
-fn full(
-    nodes: &[Node],
-    rows: &BTreeMap<(String, String), Row>,
-    rates: &BTreeMap<(String, String), f64>,
-    begun: Instant,
-    limit: Duration,
-) -> String {
-    let cells = rows.iter().map(|(key, row)| {
-        let (p50, p99) =
-            row.kept.latency_us.map_or(("-".into(), "-".into()), |[a, b]| (micros(a), micros(b)));
-        vec![
-            key.0.clone(),
-            key.1.clone(),
-            format!("{:.0}/s", rates.get(key).copied().unwrap_or(0.0)),
-            p50,
-            p99,
-            count(row.kept.recorded),
-            bytes(row.kept.bytes),
-            count(row.written.saturating_sub(row.kept.recorded)),
-        ]
-    });
-    let headers =
-        ["SITE", "TOPIC", ">RATE", ">P50?", ">P99?", ">RECORDED", ">PAYLOAD?", ">TO DISK"];
-    let mut text = table(&headers, cells);
-    text.push_str(&format!(
-        "\n{}  {}\n{:.0} samples/s  {} on disk  lag {:.0} ms  {}\n",
-        clock(begun, limit),
-        states(nodes),
-        rates.values().fold(0.0, |sum, rate| sum + rate),
-        bytes(disk(nodes)),
-        lag_ms(nodes),
-        anomalies_text(nodes),
-    ));
-    for node in nodes.iter().filter(|n| !n.report.note.is_empty()) {
-        let line = format!("{}: {}", node.plan.name, plain(&node.report.note));
-        text.push_str(&paint("2", &format!("{line}\n")));
-    }
-    text
-}
-
-fn brief(
-    nodes: &[Node],
-    rows: &BTreeMap<(String, String), Row>,
-    rates: &BTreeMap<(String, String), f64>,
-    begun: Instant,
-) -> String {
-    let worst = rows
-        .values()
-        .filter_map(|r| r.kept.latency_us)
-        .fold([0.0f64; 2], |a, b| [a[0].max(b[0]), a[1].max(b[1])]);
-    format!(
-        "{:4.0} s  {}  {:.0} samples/s  recorded {} ({})\n        \
-         latency p50 {} p99 {}  lag {:.0} ms  {}\n",
-        begun.elapsed().as_secs_f64(),
-        states(nodes),
-        rates.values().fold(0.0, |sum, rate| sum + rate),
-        count(rows.values().map(|r| r.kept.recorded).sum()),
-        bytes(disk(nodes)),
-        micros(worst[0]),
-        micros(worst[1]),
-        lag_ms(nodes),
-        anomalies_text(nodes),
-    )
+fn disk_bytes(nodes: &[SupervisedNode]) -> u64 {
+    nodes.iter().map(|node| node.report.bytes_on_disk).sum()
 }

@@ -23,30 +23,33 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Whether this run has added nothing to its recordings. They may hold the samples of earlier runs.
+    /// Whether this run has added nothing to its recordings. They may hold the samples of earlier
+    /// runs.
     pub fn is_empty(&self) -> bool {
-        self.topics.iter().all(|it| it.written == 0 && it.received == 0 && !it.has_uploads)
+        self.topics
+            .iter()
+            .all(|counts| counts.written == 0 && counts.received == 0 && !counts.has_uploads)
     }
 }
 
 /// One topic at one site.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct TopicCounts {
-    /// Namespace of the site in the launch file.
+    /// The name of the site in the launch file.
     pub site: String,
     pub topic: String,
-    /// By all writers of the site.
+    /// The samples that all writers of the site have handed to the bus.
     pub written: u64,
-    /// By the site's recorder.
+    /// The samples that the site's recorder has taken from the bus.
     pub received: u64,
-    /// Acknowledged on disk.
+    /// The samples that the recorder has acknowledged as on disk.
     pub recorded: u64,
-    /// Found by `SELECT count(*)`.
+    /// The rows that `SELECT count(*)` finds.
     pub queried: u64,
-    /// It is a table of rows: lines that share time and tags are one row.
+    /// The topic is stored as a table, where lines that share time and tags become one row.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub table: bool,
-    /// Rules may have rejected some of it.
+    /// A recorder has rules, which may have rejected some rows.
     #[serde(skip)]
     pub ruled: bool,
     /// It was recorded in snapshot mode, so only the samples of snapshots are on disk.
@@ -61,23 +64,28 @@ pub struct TopicCounts {
 }
 
 impl TopicCounts {
-    /// Whether all four counts match. A topic that only programs outside the launch file write has no count of written samples.
+    /// Whether all four counts match. A topic that only programs outside the launch file write has
+    /// no count of written samples.
     pub fn counts_match(&self) -> bool {
-        let kept =
-            self.received == self.recorded || self.snapshots && self.recorded < self.received;
-        // ROS 2 nodes may write the same topic as a bridge or a detector does, such as /diagnostics.
+        // ROS 2 nodes may write the same topic as a bridge or a detector does, such as
+        // /diagnostics.
         let has_other_writers = self.written == 0 || ros_topic(&self.topic).is_some();
-        let has_all =
-            self.written == self.received || has_other_writers && self.written < self.received;
-        has_all && kept && self.is_found()
+        let is_received =
+            self.written == self.received || (has_other_writers && self.written < self.received);
+        let is_recorded =
+            self.received == self.recorded || (self.snapshots && self.recorded < self.received);
+        is_received && is_recorded && self.is_found()
     }
 
     /// Whether a query finds what was recorded.
     pub fn is_found(&self) -> bool {
-        let least = match self.table {
-            _ if self.ruled => 0,
-            true => self.recorded.min(1),
-            false => self.recorded,
+        let least = if self.ruled {
+            0
+        } else if self.table {
+            // All lines may have merged into one row.
+            self.recorded.min(1)
+        } else {
+            self.recorded
         };
         let may_have_more = self.continued || self.has_uploads;
         self.queried >= least && (self.queried <= self.recorded || may_have_more)
@@ -87,38 +95,40 @@ impl TopicCounts {
 /// How the announced anomalies compare with the injected faults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Score {
+    /// The faults that the simulators have injected.
     pub injected: usize,
-    /// Of these, on how many an anomaly of the same point and topic was announced.
+    /// The faults for which an anomaly of the same point and topic was announced.
     pub found: usize,
-    /// Of these, on how many none was.
+    /// The faults without such an anomaly.
     pub missed: usize,
     /// Anomalies at a time when nothing was wrong at their point.
     #[serde(rename = "false")]
     pub false_alarms: usize,
-    /// From the start of a fault to the announcement of its first anomaly, median over the found.
+    /// The median time from the start of a found fault to the announcement of its first anomaly.
     pub delay_ms_p50: Option<f64>,
 }
 
+/// A fault that a simulator has injected at a collection point. Times are in ns since the Unix
+/// epoch.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Fault {
     pub point: String,
-    /// Topic it shows on.
+    /// The topic on which the fault shows.
     pub topic: String,
     /// What broke.
     pub kind: String,
     pub id: u64,
-    /// ns since the Unix epoch.
     pub start_ns: i64,
-    /// ns since the Unix epoch; 0 while it lasts.
+    /// This is 0 in the announcement of the fault's start.
     pub end_ns: i64,
 }
 
+/// An anomaly that a detector has announced. Times are in ns since the Unix epoch.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Anomaly {
     pub point: String,
-    /// Topic it was seen on.
+    /// The topic on which the anomaly was seen.
     pub topic: String,
-    /// Start of the anomaly, ns since the Unix epoch.
     pub start_ns: i64,
     pub end_ns: i64,
     /// When it was announced.
@@ -131,53 +141,56 @@ const GRACE_NS: i64 = 2_000_000_000;
 /// Compares anomalies with faults. Both may hold repeats: a fault is announced at its start and its
 /// end, an anomaly is bridged to other sites and updated while it lasts.
 pub fn score(faults: &[Fault], anomalies: &[Anomaly]) -> Score {
-    let mut merged: BTreeMap<(&str, &str, &str, u64), (i64, i64)> = BTreeMap::new();
-    for f in faults {
-        let times =
-            merged.entry((&f.point, &f.topic, &f.kind, f.id)).or_insert((f.start_ns, f.end_ns));
-        times.0 = times.0.min(f.start_ns);
-        times.1 = times.1.max(f.end_ns);
-    }
-    let faults: Vec<Fault> = merged
-        .into_iter()
-        .map(|((point, topic, kind, id), (start_ns, end_ns))| Fault {
-            point: point.into(),
-            topic: topic.into(),
-            kind: kind.into(),
-            id,
-            start_ns,
-            end_ns: if end_ns == 0 { i64::MAX } else { end_ns },
-        })
-        .collect();
-    let touches = |a: &Anomaly, f: &Fault| {
-        a.point == f.point
-            && a.end_ns >= f.start_ns
-            && a.start_ns <= f.end_ns.saturating_add(GRACE_NS)
-    };
-    let mut delays = Vec::new();
-    for fault in &faults {
-        let reported = anomalies
-            .iter()
-            .filter(|a| a.topic == fault.topic && touches(a, fault))
-            .map(|a| a.said_ns)
-            .min();
-        if let Some(reported) = reported {
-            delays.push(reported.saturating_sub(fault.start_ns).max(0) as f64 / 1e6);
-        }
-    }
-    let strays: BTreeSet<_> = anomalies
+    let faults = merge_announcements(faults);
+    let delays: Vec<f64> =
+        faults.iter().filter_map(|fault| detection_delay_ms(fault, anomalies)).collect();
+
+    // An anomaly on any topic of a faulty point may be a side effect, and is not a false alarm.
+    let false_alarms: BTreeSet<_> = anomalies
         .iter()
-        .filter(|a| !faults.iter().any(|f| touches(a, f)))
-        .map(|a| (&a.point, &a.topic, a.start_ns))
+        .filter(|anomaly| !faults.iter().any(|fault| coincide(anomaly, fault)))
+        .map(|anomaly| (&anomaly.point, &anomaly.topic, anomaly.start_ns))
         .collect();
-    let (injected, found) = (faults.len(), delays.len());
+
     Score {
-        injected,
-        found,
-        missed: injected - found,
-        false_alarms: strays.len(),
+        injected: faults.len(),
+        found: delays.len(),
+        missed: faults.len() - delays.len(),
+        false_alarms: false_alarms.len(),
         delay_ms_p50: median(delays),
     }
+}
+
+/// Returns each fault once. One whose end was never announced lasts for ever.
+fn merge_announcements(announcements: &[Fault]) -> Vec<Fault> {
+    let mut faults = BTreeMap::new();
+    for announced in announcements {
+        let identity = (&announced.point, &announced.topic, &announced.kind, announced.id);
+        let fault = faults.entry(identity).or_insert_with(|| announced.clone());
+        fault.start_ns = fault.start_ns.min(announced.start_ns);
+        fault.end_ns = fault.end_ns.max(announced.end_ns);
+    }
+    for fault in faults.values_mut() {
+        if fault.end_ns == 0 {
+            fault.end_ns = i64::MAX;
+        }
+    }
+    faults.into_values().collect()
+}
+
+/// Whether an anomaly is at the point and the time of a fault, on any topic.
+fn coincide(anomaly: &Anomaly, fault: &Fault) -> bool {
+    anomaly.point == fault.point
+        && anomaly.end_ns >= fault.start_ns
+        && anomaly.start_ns <= fault.end_ns.saturating_add(GRACE_NS)
+}
+
+/// Returns `None` if the fault was missed.
+fn detection_delay_ms(fault: &Fault, anomalies: &[Anomaly]) -> Option<f64> {
+    let detections =
+        anomalies.iter().filter(|anomaly| anomaly.topic == fault.topic && coincide(anomaly, fault));
+    let first_ns = detections.map(|anomaly| anomaly.said_ns).min()?;
+    Some(first_ns.saturating_sub(fault.start_ns).max(0) as f64 / 1e6)
 }
 
 fn median(mut values: Vec<f64>) -> Option<f64> {

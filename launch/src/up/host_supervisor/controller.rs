@@ -1,41 +1,50 @@
-//! Runs the resource controller in a separate process, so that no failure of it or of its buses ends a node.
+//! Runs the resource controller in a separate process, so that no failure of it or of its buses
+//! ends a node.
+//!
+//! The controller answers each "reading" of the host's load with a decision, and publishes the
+//! resulting "steps" on the bus. Readings come once a second, and also serve as the clock for
+//! killing a controller that hangs and restarting one that has ended.
 
-use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
-use std::process::Stdio;
+use std::process::{Child, ChildStdout, Stdio};
 
 use anyhow::Context;
 use crossbeam_channel::{Sender, unbounded};
 use rustix::process::Signal;
 use tidewire_resources::{Reading, Step};
 
-use super::{Event, process};
+use super::event::LocalEvent;
+use super::process;
 use crate::base::{BusSpec, control};
-use crate::up::controller_process::ToController;
+use crate::up::controller_process::{LatestSteps, ToController};
+use crate::up::logs;
 use crate::up::protocol::{HostConfig, Management};
 
-/// The readings that it may leave unanswered, and those that pass before it is restarted.
+/// A controller is killed if this many readings pass while it owes an answer.
 const MAX_MISSED_READINGS: u32 = 30;
+
+/// This many readings pass before a controller that has ended is restarted.
 const RESTART_AFTER_READINGS: u32 = 3;
 
-pub(super) struct Controller {
+pub(super) struct ControllerHandle {
     config: HostConfig,
-    events: Sender<Event>,
+    events: Sender<LocalEvent>,
+    /// The process, while there is one.
     pid: Option<u32>,
-    /// It ends when this is dropped.
+    /// Dropping this closes the standard input of the process, which then ends.
     input: Option<Sender<ToController>>,
     is_dismissed: bool,
-    /// Readings since the unanswered one, or since it ended.
+    /// The readings since the unanswered one, or since the process ended. `None` while nothing is
+    /// awaited.
     missed_readings: Option<u32>,
-    /// State that is replayed to a restarted controller.
+    // These two are replayed to a restarted controller.
     buses: Vec<BusSpec>,
-    last: BTreeMap<(String, String), Step>,
+    latest_steps: LatestSteps,
 }
 
-impl Controller {
-    /// It starts with the first reading.
-    pub fn new(config: &HostConfig, events: Sender<Event>) -> Self {
-        let (buses, last) = Default::default();
+impl ControllerHandle {
+    /// The process starts only with the first reading.
+    pub fn new(config: &HostConfig, events: Sender<LocalEvent>) -> Self {
         Self {
             config: config.clone(),
             events,
@@ -43,50 +52,57 @@ impl Controller {
             input: None,
             is_dismissed: false,
             missed_readings: None,
-            buses,
-            last,
+            buses: Vec::new(),
+            latest_steps: LatestSteps::default(),
         }
     }
 
-    pub fn runs(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.pid.is_some()
     }
 
     /// Submits one reading at a time: a decision on a stale reading would undo newer changes.
     pub fn submit(&mut self, reading: &Reading) {
-        match (self.pid, &mut self.missed_readings) {
-            _ if self.is_dismissed => {}
-            (Some(pid), Some(MAX_MISSED_READINGS)) => process::signal(pid, Signal::KILL),
-            (None, None | Some(RESTART_AFTER_READINGS)) => {
-                self.missed_readings = self
-                    .start()
-                    .inspect_err(|error| tracing::warn!("no controller: {error:#}"))
-                    .err()
-                    .map(|_| 0);
-            }
-            (_, Some(count)) => *count += 1,
-            (Some(_), None) if self.config.management == Management::Frozen => {}
-            (Some(_), None) => {
+        if self.is_dismissed {
+            return;
+        }
+        let Some(pid) = self.pid else {
+            self.start_if_due();
+            return;
+        };
+        match &mut self.missed_readings {
+            Some(MAX_MISSED_READINGS) => process::signal(pid, Signal::KILL),
+            Some(missed) => *missed += 1,
+            // With frozen resources the controller decides nothing, and only publishes steps.
+            None if self.config.management == Management::Frozen => {}
+            None => {
                 self.missed_readings = Some(0);
                 self.send(ToController::Read(reading.clone()));
             }
         }
     }
 
-    pub fn answered(&mut self) {
+    pub fn handle_answer(&mut self) {
         self.missed_readings = None;
     }
 
-    /// Returns whether it was still needed.
-    pub fn ended(&mut self) -> bool {
-        (self.pid, self.input, self.missed_readings) = (None, None, Some(0));
-        !self.is_dismissed
+    pub fn handle_exit(&mut self) {
+        self.pid = None;
+        self.input = None;
+        self.missed_readings = Some(0);
     }
 
+    /// Lets the process end, and does not restart it.
     pub fn dismiss(&mut self) {
-        (self.input, self.is_dismissed) = (None, true);
+        self.input = None;
+        self.is_dismissed = true;
     }
 
+    pub fn is_dismissed(&self) -> bool {
+        self.is_dismissed
+    }
+
+    /// Has steps published in the domain of `bus` too.
     pub fn join(&mut self, bus: &BusSpec) {
         if self.buses.iter().all(|known| known.domain != bus.domain) {
             self.buses.push(bus.clone());
@@ -95,47 +111,79 @@ impl Controller {
     }
 
     pub fn publish(&mut self, steps: &[Step]) {
-        self.last
-            .extend(steps.iter().map(|it| ((it.node.clone(), it.setting.clone()), it.clone())));
+        for step in steps {
+            self.latest_steps.insert(step.clone());
+        }
         self.send(ToController::Publish(steps.to_vec()));
     }
 
     fn send(&self, message: ToController) {
-        // An event reports its end.
-        let _ = self.input.as_ref().map(|input| input.send(message).is_ok());
+        if let Some(input) = &self.input {
+            // If the process has ended, an event reports that.
+            let _ = input.send(message);
+        }
+    }
+
+    fn start_if_due(&mut self) {
+        if let Some(missed) = &mut self.missed_readings
+            && *missed < RESTART_AFTER_READINGS
+        {
+            *missed += 1;
+            return;
+        }
+        match self.start() {
+            Ok(()) => self.missed_readings = None,
+            Err(error) => {
+                tracing::warn!("no controller: {error:#}");
+                self.missed_readings = Some(0);
+            }
+        }
     }
 
     fn start(&mut self) -> anyhow::Result<()> {
-        let mut command =
-            process::command(&self.config, &super::log(&self.config.logs, "@controller"))?;
-        let mut child =
-            command.args(["control", "--", &self.config.host]).stdout(Stdio::piped()).spawn()?;
-        let (mut stdin, stdout) =
-            child.stdin.take().zip(child.stdout.take()).context("it has no pipes")?;
-        let (pid, (input, messages), events) = (child.id(), unbounded(), self.events.clone());
-        let thread = || std::thread::Builder::new().name("controller".into());
+        let log = logs::path(&self.config.logs, "@controller");
+        let mut command = process::node_command(&self.config, &log)?;
+        command.args(["control", "--", &self.config.host]).stdout(Stdio::piped());
+        let mut child = command.spawn()?;
+        let pid = child.id();
+        let mut stdin = child.stdin.take().context("it has no pipes")?;
+        let stdout = child.stdout.take().context("it has no pipes")?;
+
         // A separate thread writes, so that a controller that does not read blocks nothing else.
+        let thread = || std::thread::Builder::new().name("controller".into());
+        let (input, messages) = unbounded();
         thread().spawn(move || {
             messages.iter().try_for_each(|message| control::send(&mut stdin, &message))
         })?;
-        thread().spawn(move || {
-            let answers = BufReader::new(stdout)
-                .lines()
-                .map_while(Result::ok)
-                .filter_map(|line| serde_json::from_str(&line).ok());
-            // The receiver is gone once the host supervisor has ended.
-            answers.for_each(|decision| drop(events.send(Event::Decided(decision))));
-            let _ = (child.wait(), events.send(Event::ControllerEnded));
-        })?;
-        (self.pid, self.input) = (Some(pid), Some(input));
-        self.send(ToController::Publish(self.last.values().cloned().collect()));
-        self.buses.iter().for_each(|bus| self.send(ToController::Join(bus.clone())));
+        let events = self.events.clone();
+        thread().spawn(move || forward_decisions(child, stdout, &events))?;
+        self.pid = Some(pid);
+        self.input = Some(input);
+
+        self.send(ToController::Publish(self.latest_steps.iter().cloned().collect()));
+        for bus in &self.buses {
+            self.send(ToController::Join(bus.clone()));
+        }
         Ok(())
     }
 }
 
-impl Drop for Controller {
+impl Drop for ControllerHandle {
     fn drop(&mut self) {
-        self.pid.inspect(|pid| process::signal(*pid, Signal::KILL));
+        if let Some(pid) = self.pid {
+            process::signal(pid, Signal::KILL);
+        }
     }
+}
+
+/// Reports each answer of the controller, and then its end. Sending fails only once the host
+/// supervisor has ended.
+fn forward_decisions(mut child: Child, stdout: ChildStdout, events: &Sender<LocalEvent>) {
+    for line in BufReader::new(stdout).lines().map_while(Result::ok) {
+        if let Ok(decision) = serde_json::from_str(&line) {
+            let _ = events.send(LocalEvent::Decided(decision));
+        }
+    }
+    let _ = child.wait();
+    let _ = events.send(LocalEvent::ControllerEnded);
 }

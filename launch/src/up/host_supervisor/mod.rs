@@ -1,26 +1,31 @@
-//! The host supervisor: runs the nodes of one host on request, and assigns their CPU and memory.
+//! The host supervisor: runs the nodes of one host at the launcher's request, and assigns their CPU
+//! and memory.
 //!
-//! One thread owns all state. Nodes are children of this very thread: the kernel ends them with it (`PR_SET_PDEATHSIG`).
+//! One thread owns all state. Nodes are children of this very thread: the kernel ends them with it
+//! (`PR_SET_PDEATHSIG`).
+//!
+//! The resource [`Manager`] takes a "reading" of the load, the controller in its own process
+//! decides on it, and the manager applies the decision. Each change to a node's setting is a
+//! "step". "Orphans" are the processes that an external program has left behind.
 
 mod controller;
+mod event;
 mod process;
 pub mod session;
 mod socket;
 
 use std::collections::BTreeMap;
-use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
-use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use crossbeam_channel::{Receiver, Sender, select, unbounded};
 use rustix::process::Signal;
-use tidewire_resources::{Act, Decision, Demand, Manager};
+use tidewire_resources::{Act, Demand, Manager};
 
-use self::controller::Controller;
-use self::process::{Orphans, Process};
-use self::socket::Socket;
+use self::controller::ControllerHandle;
+use self::event::{LocalEvent, ProcessEvent};
+use self::process::{NodeProcess, Orphans};
+use self::socket::ControlSocket;
 use super::audit::Audit;
 use super::file_staging;
 use super::protocol::{End, HostConfig, HostEvent, Management, Request, Start};
@@ -28,58 +33,49 @@ use crate::base::control::{FromNode, ToNode};
 
 pub use self::process::program_exists;
 
-/// The intervals of memory checks and of readings.
+/// How often memory use, orphans and logs are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
 const READING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Events from the host supervisor's other threads.
-enum Event {
-    Connected {
-        node: String,
-        pid: u32,
-        stream: UnixStream,
-    },
-    Message {
-        node: String,
-        pid: u32,
-        message: FromNode,
-    },
-    /// A node has closed its connection.
-    Closed {
-        node: String,
-        pid: u32,
-    },
-    Ended {
-        node: String,
-        pid: u32,
-        status: ExitStatus,
-    },
-    /// The controller has answered a reading.
-    Decided(Option<Decision>),
-    ControllerEnded,
-}
+/// The first reading comes early, because it tells the launcher the free capacity of this host.
+const FIRST_READING_DELAY: Duration = Duration::from_millis(200);
 
-pub fn log(logs: &Path, node: &str) -> PathBuf {
-    logs.join(format!("{}.log", node.replace('/', "-")))
+/// How long the shutdown waits for nodes that it has killed.
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How often the shutdown checks whether the orphans are gone.
+const ORPHAN_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How long the controller may take to leave its buses cleanly.
+const CONTROLLER_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The end of a node, which is held back until its orphans are gone: the node's next process may
+/// need their ports.
+struct PendingEnd {
+    orphans: Orphans,
+    event: HostEvent,
 }
 
 pub struct HostSupervisor {
     config: HostConfig,
-    /// By this host's clock.
+    /// When the run began, by this host's clock.
     begun_ns: i64,
+    /// Sends an event to the launcher.
     emit: Box<dyn Fn(HostEvent) + Send>,
-    processes: BTreeMap<String, Process>,
-    /// Each with the event of its node's end, which is held back until they are gone: the node's next process may need their ports.
-    orphans: Vec<(Orphans, HostEvent)>,
+    /// The current process of each node, by the node's full name.
+    processes: BTreeMap<String, NodeProcess>,
+    pending_ends: Vec<PendingEnd>,
     manager: Manager,
-    controller: Option<Controller>,
-    socket: Socket,
-    events: Receiver<Event>,
-    send: Sender<Event>,
+    /// There is none if resources are not managed.
+    controller: Option<ControllerHandle>,
+    socket: ControlSocket,
+    events: Receiver<LocalEvent>,
+    event_sender: Sender<LocalEvent>,
 }
 
 impl HostSupervisor {
-    /// Listens for nodes; starts nothing yet.
+    /// Listens for nodes, but starts none yet.
     pub fn new(
         config: HostConfig,
         emit: impl Fn(HostEvent) + Send + 'static,
@@ -87,128 +83,162 @@ impl HostSupervisor {
         let logs = &config.logs;
         std::fs::create_dir_all(logs)
             .with_context(|| format!("cannot create {}", logs.display()))?;
-        let (send, events) = unbounded();
-        let socket = Socket::open(send.clone())?;
-        let controller =
-            (config.management != Management::Off).then(|| Controller::new(&config, send.clone()));
-        let (emit, processes, manager) = (Box::new(emit), BTreeMap::new(), Manager::new());
+
+        let (event_sender, events) = unbounded();
+        let socket = ControlSocket::open(event_sender.clone())?;
+        let is_managed = config.management != Management::Off;
+        let controller = is_managed.then(|| ControllerHandle::new(&config, event_sender.clone()));
+        let manager = Manager::new();
         Ok(Self {
             config,
             begun_ns: tidewire_bus::now_ns(),
-            emit,
-            processes,
-            orphans: Vec::new(),
+            emit: Box::new(emit),
+            processes: BTreeMap::new(),
+            pending_ends: Vec::new(),
             manager,
             controller,
             socket,
             events,
-            send,
+            event_sender,
         })
     }
 
     /// Handles requests until the channel closes. No node outlives that.
     pub fn run(mut self, requests: &Receiver<Request>) {
         (self.emit)(HostEvent::Hello(self.manager.abilities().clone()));
-        // An early first reading reports the free capacity.
-        let (mut look, mut read) = (Instant::now(), Instant::now() + 2 * POLL_INTERVAL);
+
+        let mut next_poll = Instant::now();
+        let mut next_reading = Instant::now() + FIRST_READING_DELAY;
         loop {
             select! {
                 recv(requests) -> request => match request {
                     Ok(request) => self.handle_request(request),
                     Err(_) => break,
                 },
-                recv(self.events) -> event => event.into_iter().for_each(|event| self.take(event)),
-                default(look.saturating_duration_since(Instant::now())) => {}
+                recv(self.events) -> event => {
+                    if let Ok(event) = event {
+                        self.handle_event(event);
+                    }
+                }
+                default(next_poll.saturating_duration_since(Instant::now())) => {}
             }
+
             let now = Instant::now();
-            if now >= look {
-                look = now + POLL_INTERVAL;
-                self.look();
+            if now >= next_poll {
+                next_poll = now + POLL_INTERVAL;
+                self.poll();
             }
-            if now >= read {
-                read = now + READING_INTERVAL;
-                let reading = self.manager.read();
-                self.controller.iter_mut().for_each(|controller| controller.submit(&reading));
-                (self.emit)(HostEvent::Read(reading));
+            if now >= next_reading {
+                next_reading = now + READING_INTERVAL;
+                self.take_reading();
             }
-            self.act();
+            self.apply_manager_actions();
         }
-        self.end();
+        self.shut_down();
     }
 
     fn handle_request(&mut self, request: Request) {
         match request {
-            Request::Start(start) => match self.start(&start) {
+            Request::Start(start) => match self.start_node(&start) {
                 Ok(()) => (self.emit)(HostEvent::Started(start.node)),
                 Err(error) => (self.emit)(HostEvent::Refused(start.node, format!("{error:#}"))),
             },
             Request::Ready(node) => self.manager.ready(&node),
-            Request::Forward(node, message) => {
-                self.with(&node, |process| _ = process.send(&message))
+            Request::Forward(node, message) => self.send_to_node(&node, &message),
+            Request::Stop(node) => self.stop_node(&node),
+            Request::Kill(node) => {
+                if let Some(process) = self.processes.get(&node) {
+                    process.signal(Signal::KILL);
+                }
             }
-            Request::Stop(node) => {
-                self.manager.release(&node);
-                self.with(&node, Process::stop);
+            Request::Freeze => self.dismiss_controller(),
+            Request::Audit(dir, tables) => {
+                let audit = Audit::open(&dir, &tables, self.begun_ns);
+                (self.emit)(HostEvent::Audited(audit.map_err(|error| format!("{error:#}"))));
             }
-            Request::Kill(node) => self.with(&node, |process| process.signal(Signal::KILL)),
-            Request::Freeze => self.controller.iter_mut().for_each(Controller::dismiss),
-            Request::Audit(dir, tables) => (self.emit)(HostEvent::Audited(
-                Audit::open(&dir, &tables, self.begun_ns).map_err(|error| format!("{error:#}")),
-            )),
             Request::Heartbeat => {}
         }
     }
 
-    fn with(&mut self, node: &str, work: impl FnOnce(&mut Process)) {
-        self.processes.get_mut(node).map(work);
-    }
-
-    fn start(&mut self, start: &Start) -> anyhow::Result<()> {
+    fn start_node(&mut self, start: &Start) -> anyhow::Result<()> {
         let is_managed = self.config.management != Management::Off;
-        if let Some(why) = self.manager.refusal().filter(|_| is_managed) {
+        if let Some(why) = self.manager.refusal()
+            && is_managed
+        {
             anyhow::bail!(
                 "{why}: free some, since a node that starts now would make the host swap"
             );
         }
         file_staging::unpack(&start.files)?;
-        let (process, gate) = Process::start(start, &self.config, self.socket.path(), &self.send)?;
+
         let mut demand = start.demand.clone();
         if !is_managed {
             demand = Demand { pin: demand.pin, nice: demand.nice, ..Demand::default() };
         }
+        // The process waits at the gate until it has its priority, so that all its threads and
+        // children inherit that.
+        let (process, gate) =
+            NodeProcess::start(start, &self.config, self.socket.path(), &self.event_sender)?;
         self.manager.admit(&start.node, process.pid, demand);
         drop(gate);
+
         self.processes.insert(start.node.clone(), process);
-        if let Some((controller, bus)) = self.controller.as_mut().zip(start.bus.as_ref()) {
+        if let Some(controller) = &mut self.controller
+            && let Some(bus) = &start.bus
+        {
             controller.join(bus);
         }
         Ok(())
     }
 
-    fn take(&mut self, event: Event) {
-        let (node, pid) = match &event {
-            Event::Connected { node, pid, .. }
-            | Event::Message { node, pid, .. }
-            | Event::Closed { node, pid }
-            | Event::Ended { node, pid, .. } => (node.clone(), *pid),
-            Event::Decided(decision) => {
-                self.controller.iter_mut().for_each(Controller::answered);
-                return self.manager.obey(decision.clone());
+    fn send_to_node(&mut self, node: &str, message: &ToNode) {
+        if let Some(process) = self.processes.get_mut(node) {
+            process.send(message);
+        }
+    }
+
+    fn stop_node(&mut self, node: &str) {
+        // The node is no longer throttled, so that it ends quickly.
+        self.manager.release(node);
+        if let Some(process) = self.processes.get_mut(node) {
+            process.stop();
+        }
+    }
+
+    fn dismiss_controller(&mut self) {
+        if let Some(controller) = &mut self.controller {
+            controller.dismiss();
+        }
+    }
+
+    fn handle_event(&mut self, event: LocalEvent) {
+        match event {
+            LocalEvent::Process { node, pid, event } => self.handle_process_event(node, pid, event),
+            LocalEvent::Decided(decision) => {
+                if let Some(controller) = &mut self.controller {
+                    controller.handle_answer();
+                }
+                self.manager.obey(decision);
             }
-            Event::ControllerEnded => {
-                if self.controller.as_mut().is_some_and(Controller::ended) {
+            LocalEvent::ControllerEnded => {
+                let Some(controller) = &mut self.controller else { return };
+                controller.handle_exit();
+                if !controller.is_dismissed() {
                     self.manager.fall_back();
                 }
-                return;
             }
-        };
-        // A late message of a replaced process, or of an unknown one.
-        let Some(process) = self.processes.get_mut(&node).filter(|it| it.pid == pid) else {
+        }
+    }
+
+    fn handle_process_event(&mut self, node: String, pid: u32, event: ProcessEvent) {
+        // Events of a replaced process, or of an unknown one, are ignored.
+        let Some(process) = self.processes.get_mut(&node).filter(|process| process.pid == pid)
+        else {
             return;
         };
         match event {
-            Event::Connected { stream, .. } => process.connected(stream),
-            Event::Message { message, .. } => {
+            ProcessEvent::Connected(stream) => process.set_connected(stream),
+            ProcessEvent::Message(message) => {
                 match &message {
                     FromNode::Stats(report) => self.manager.lags(&node, report.lag_ms),
                     FromNode::Latency(measured) => self.manager.timed(&node, measured),
@@ -216,124 +246,158 @@ impl HostSupervisor {
                 }
                 (self.emit)(HostEvent::Message(node.clone(), message));
             }
-            Event::Closed { .. } => process.closed(),
-            Event::Ended { status, .. } => process.ended(status),
-            Event::Decided(_) | Event::ControllerEnded => {}
+            ProcessEvent::Disconnected => process.set_disconnected(),
+            ProcessEvent::Exited(status) => process.set_exited(status),
         }
-        // Messages and the exit arrive on different threads. The final counts must come first.
-        let Some(end) = process.end() else { return };
-        let orphans = process.orphans();
-        self.pass_on_logs();
+
+        // Messages and the exit arrive on different threads, and the final counts must come first.
+        // So either the exit or the disconnection may complete the end.
+        if let Some(end) = process.end() {
+            let orphans = process.terminate_orphans();
+            self.remove_node(node, end, orphans);
+        }
+    }
+
+    /// Forgets a node's process, and reports its end after its last log lines and steps.
+    fn remove_node(&mut self, node: String, mut end: End, orphans: Option<Orphans>) {
+        self.forward_logs();
         self.processes.remove(&node);
-        let forced =
-            self.manager.dismiss(&node).map(|how| End { how, is_forced: true, ..end.clone() });
-        self.act();
-        let event = HostEvent::Ended(node, forced.unwrap_or(end));
+        if let Some(memory_problem) = self.manager.dismiss(&node) {
+            end.how = memory_problem;
+            end.is_forced = true;
+        }
+        self.apply_manager_actions();
+
+        let event = HostEvent::Ended(node, end);
         match orphans {
-            Some(orphans) => self.orphans.push((orphans, event)),
+            Some(orphans) => self.pending_ends.push(PendingEnd { orphans, event }),
             None => (self.emit)(event),
         }
     }
 
-    fn look_for_orphans(&mut self) {
-        for (_, event) in self.orphans.extract_if(.., |(orphans, _)| !orphans.linger()) {
-            (self.emit)(event);
-        }
-    }
-
-    fn look(&mut self) {
-        self.look_for_orphans();
+    fn poll(&mut self) {
+        self.release_pending_ends();
         if self.config.management != Management::Off {
+            // This checks the memory use of all nodes.
             self.manager.guard();
         }
-        self.pass_on_logs();
+        self.forward_logs();
     }
 
-    fn pass_on_logs(&mut self) {
-        for (node, process) in &mut self.processes {
-            process
-                .logged()
-                .into_iter()
-                .for_each(|text| (self.emit)(HostEvent::Logged(node.clone(), text)));
+    fn release_pending_ends(&mut self) {
+        for pending in self.pending_ends.extract_if(.., |pending| !pending.orphans.keep_waiting()) {
+            (self.emit)(pending.event);
         }
     }
 
-    /// Carries out the manager's actions, and reports its steps.
-    fn act(&mut self) {
-        for (node, act) in self.manager.take_acts() {
-            match act {
-                Act::Tune(tuning) => {
-                    self.with(&node, |process| _ = process.send(&ToNode::Tune(tuning)))
-                }
-                Act::Tidy => self.with(&node, |process| _ = process.send(&ToNode::Tidy)),
-                Act::Restart => {
-                    self.manager.release(&node);
-                    self.with(&node, Process::stop);
-                }
+    fn forward_logs(&mut self) {
+        for (node, process) in &mut self.processes {
+            if let Some(text) = process.read_new_log() {
+                (self.emit)(HostEvent::Logged(node.clone(), text));
+            }
+        }
+    }
+
+    fn take_reading(&mut self) {
+        let reading = self.manager.read();
+        if let Some(controller) = &mut self.controller {
+            controller.submit(&reading);
+        }
+        (self.emit)(HostEvent::Read(reading));
+    }
+
+    /// Carries out what the manager cannot do itself, and reports its steps.
+    fn apply_manager_actions(&mut self) {
+        for (node, action) in self.manager.take_acts() {
+            match action {
+                Act::Tune(tuning) => self.send_to_node(&node, &ToNode::Tune(tuning)),
+                Act::Tidy => self.send_to_node(&node, &ToNode::Tidy),
+                // It is the launcher that restarts the node, once it learns of the forced end.
+                Act::Restart => self.stop_node(&node),
                 Act::Kill(pids) => {
-                    pids.into_iter().for_each(|pid| process::signal(pid, Signal::KILL))
+                    for pid in pids {
+                        process::signal(pid, Signal::KILL);
+                    }
                 }
             }
         }
+
         let steps = self.manager.take_steps();
         if !steps.is_empty() {
-            self.controller.iter_mut().for_each(|controller| controller.publish(&steps));
+            if let Some(controller) = &mut self.controller {
+                controller.publish(&steps);
+            }
             (self.emit)(HostEvent::Steps(steps));
         }
     }
 
-    /// A lost launcher has not stopped the nodes. They may drain only as long as it cannot have started them elsewhere.
-    fn end(mut self) {
-        // IMPORTANT: a launcher that received these ends would take them for normal exits, and not restart the nodes.
+    /// Ends whatever still runs. A launcher that was lost has not stopped the nodes.
+    fn shut_down(mut self) {
+        // IMPORTANT: a launcher that received these ends would take them for normal exits, and not
+        // restart the nodes.
         let emit = std::mem::replace(&mut self.emit, Box::new(drop));
-        self.emit = Box::new(move |event| match event {
-            HostEvent::Ended(..) => {}
-            event => emit(event),
+        self.emit = Box::new(move |event| {
+            if !matches!(event, HostEvent::Ended(..)) {
+                emit(event);
+            }
         });
-        self.controller.iter_mut().for_each(Controller::dismiss);
+        self.dismiss_controller();
+
+        // The nodes may drain only as long as the launcher cannot have started them elsewhere. It
+        // does that after `timeout`, half of which may have passed in noticing the silence.
         if let Some(timeout) = self.config.timeout {
-            self.processes.values_mut().for_each(Process::stop);
-            self.await_all(timeout * 3 / 10);
+            self.processes.values_mut().for_each(NodeProcess::stop);
+            self.handle_events_until(timeout * 3 / 10, Self::has_no_nodes);
         }
-        self.processes.values().for_each(|process| process.signal(Signal::KILL));
-        self.await_all(Duration::from_secs(2));
-        while !self.orphans.is_empty() {
-            self.orphans.iter().for_each(|(orphans, _)| orphans.kill());
-            std::thread::sleep(POLL_INTERVAL / 5);
-            self.look_for_orphans();
+        for process in self.processes.values() {
+            process.signal(Signal::KILL);
         }
-        // Let the controller leave its buses cleanly.
-        let deadline = Instant::now() + Duration::from_secs(5);
-        while self.controller.as_ref().is_some_and(Controller::runs) {
-            let Ok(event) = self.events.recv_deadline(deadline) else { break };
-            self.take(event);
+        self.handle_events_until(KILL_TIMEOUT, Self::has_no_nodes);
+
+        while !self.pending_ends.is_empty() {
+            for pending in &self.pending_ends {
+                pending.orphans.kill();
+            }
+            std::thread::sleep(ORPHAN_POLL_INTERVAL);
+            self.release_pending_ends();
         }
+        self.handle_events_until(CONTROLLER_EXIT_TIMEOUT, Self::has_no_controller);
     }
 
-    fn await_all(&mut self, timeout: Duration) {
+    fn has_no_nodes(&self) -> bool {
+        self.processes.is_empty()
+    }
+
+    fn has_no_controller(&self) -> bool {
+        !self.controller.as_ref().is_some_and(ControllerHandle::is_running)
+    }
+
+    fn handle_events_until(&mut self, timeout: Duration, is_done: fn(&Self) -> bool) {
         let deadline = Instant::now() + timeout;
-        while !self.processes.is_empty() {
+        while !is_done(self) {
             let Ok(event) = self.events.recv_deadline(deadline) else { return };
-            self.take(event);
+            self.handle_event(event);
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::net::UnixStream;
     use std::os::unix::process::ExitStatusExt;
+    use std::process::ExitStatus;
 
     use super::*;
     use crate::base::control::Report;
 
     #[test]
     fn final_counts_that_arrive_after_the_end_of_a_process_come_first() {
-        let (logs, (emit, event)) = (tempfile::tempdir().unwrap(), unbounded());
-        let (management, logs) = (Management::Off, logs.path().to_owned());
+        let logs = tempfile::tempdir().unwrap();
+        let (emit, event) = unbounded();
         let config = HostConfig {
             host: "local".into(),
-            management,
-            logs,
+            management: Management::Off,
+            logs: logs.path().to_owned(),
             backend: String::new(),
             is_backend_default: true,
             timeout: None,
@@ -341,22 +405,19 @@ mod tests {
         let mut local_supervisor =
             HostSupervisor::new(config, move |event| emit.send(event).unwrap()).unwrap();
         // No process has this id, so the test cannot signal one.
-        let (node, pid) = ("pump1".to_owned(), u32::MAX);
-        local_supervisor.processes.insert(node.clone(), Process::of(pid));
+        let pid = u32::MAX;
+        local_supervisor.processes.insert("pump1".into(), NodeProcess::with_pid(pid));
+        let mut handle = |event| {
+            local_supervisor.handle_event(LocalEvent::Process { node: "pump1".into(), pid, event })
+        };
+
         let (stream, _other) = UnixStream::pair().unwrap();
-        local_supervisor.take(Event::Connected { node: node.clone(), pid, stream });
-        local_supervisor.take(Event::Ended {
-            node: node.clone(),
-            pid,
-            status: ExitStatus::from_raw(0),
-        });
+        handle(ProcessEvent::Connected(stream));
+        handle(ProcessEvent::Exited(ExitStatus::from_raw(0)));
         assert!(event.is_empty(), "it has not been heard out");
-        local_supervisor.take(Event::Message {
-            node: node.clone(),
-            pid,
-            message: FromNode::Final(Report::default()),
-        });
-        local_supervisor.take(Event::Closed { node, pid });
+
+        handle(ProcessEvent::Message(FromNode::Final(Report::default())));
+        handle(ProcessEvent::Disconnected);
         let all: Vec<HostEvent> = event.try_iter().collect();
         assert!(
             matches!(

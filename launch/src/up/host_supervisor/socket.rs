@@ -1,4 +1,5 @@
-//! The control socket that nodes connect to.
+//! The Unix socket on which the nodes of a host speak the [`control`] protocol. Each connection
+//! gets a thread, which turns its messages into events for the host supervisor.
 
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
@@ -8,21 +9,21 @@ use std::{io, thread};
 use anyhow::Context;
 use crossbeam_channel::Sender;
 
-use super::Event;
+use super::event::{LocalEvent, ProcessEvent};
 use crate::base::control::{self, FromNode};
 
 /// The longest that one node may block the host supervisor.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// It is removed when dropped.
-pub(super) struct Socket {
+/// The socket's file is removed when this is dropped.
+pub(super) struct ControlSocket {
     path: PathBuf,
     _dir: tempfile::TempDir,
 }
 
-impl Socket {
-    pub fn open(events: Sender<Event>) -> anyhow::Result<Self> {
-        let dir = tempfile::Builder::new().prefix("tidewire-up-").tempdir_in(run_base());
+impl ControlSocket {
+    pub fn open(events: Sender<LocalEvent>) -> anyhow::Result<Self> {
+        let dir = tempfile::Builder::new().prefix("tidewire-up-").tempdir_in(runtime_dir());
         let dir = dir.context("cannot create a folder for the control socket")?;
         let path = dir.path().join("control.sock");
         let listener = UnixListener::bind(&path)
@@ -36,48 +37,45 @@ impl Socket {
     }
 }
 
-/// A short path: a socket's name holds 107 bytes.
-fn run_base() -> PathBuf {
+/// A folder with a short path, since a socket's path holds only 107 bytes.
+fn runtime_dir() -> PathBuf {
     let given = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
-    given.filter(|dir| dir.is_dir() && writable(dir)).unwrap_or_else(std::env::temp_dir)
+    given.filter(|dir| dir.is_dir() && is_writable(dir)).unwrap_or_else(std::env::temp_dir)
 }
 
-fn writable(dir: &Path) -> bool {
+fn is_writable(dir: &Path) -> bool {
     rustix::fs::access(dir, rustix::fs::Access::WRITE_OK).is_ok()
 }
 
-fn accept(listener: &UnixListener, events: &Sender<Event>) {
+fn accept(listener: &UnixListener, events: &Sender<LocalEvent>) {
     for stream in listener.incoming().flatten() {
         let events = events.clone();
         let spawned =
-            thread::Builder::new().name("control".into()).spawn(move || listen(stream, &events));
+            thread::Builder::new().name("control".into()).spawn(move || forward(stream, &events));
         if let Err(error) = spawned {
             tracing::error!(%error, "cannot listen to a node");
         }
     }
 }
 
-/// Reads a node's connection to its end.
-fn listen(stream: UnixStream, events: &Sender<Event>) {
-    // The receiver is gone once the host supervisor has ended.
-    if let Some((node, pid)) = forward(stream, events) {
-        let _ = events.send(Event::Closed { node, pid });
-    }
-}
-
 /// Forwards a node's messages until it disconnects. An invalid line ends the connection.
-fn forward(stream: UnixStream, events: &Sender<Event>) -> Option<(String, u32)> {
-    let answer = stream.try_clone().ok()?;
-    answer.set_write_timeout(Some(WRITE_TIMEOUT)).ok()?;
+///
+/// Returns `None` early if the handshake fails, or if the host supervisor has ended.
+fn forward(stream: UnixStream, events: &Sender<LocalEvent>) -> Option<()> {
+    let to_node = stream.try_clone().ok()?;
+    to_node.set_write_timeout(Some(WRITE_TIMEOUT)).ok()?;
     let mut messages = control::messages::<FromNode>(stream);
     let Some(Ok(FromNode::Hello { node, pid })) = messages.next() else {
         tracing::warn!("a process on the control socket sent no handshake");
         return None;
     };
-    events.send(Event::Connected { node: node.clone(), pid, stream: answer }).ok()?;
+
+    let send = |event| events.send(LocalEvent::Process { node: node.clone(), pid, event }).ok();
+    send(ProcessEvent::Connected(to_node))?;
     for message in messages {
         match message {
-            Ok(message) => events.send(Event::Message { node: node.clone(), pid, message }).ok()?,
+            Ok(message) => send(ProcessEvent::Message(message))?,
+            // A node that exits with unread messages resets the connection.
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset => break,
             Err(error) => {
                 tracing::warn!(node, %error, "invalid message on the control socket");
@@ -85,5 +83,5 @@ fn forward(stream: UnixStream, events: &Sender<Event>) -> Option<(String, u32)> 
             }
         }
     }
-    Some((node, pid))
+    send(ProcessEvent::Disconnected)
 }

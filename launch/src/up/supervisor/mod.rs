@@ -1,9 +1,16 @@
-//! The supervisor: starts the nodes of a plan in dependency order, each on a host, and restarts those that fail.
+//! The supervisor: starts the nodes of a plan in dependency order, each on a host, and restarts
+//! those that fail.
 //!
-//! One thread (the caller's) owns all state. Signals and the events of host supervisors arrive on one channel.
+//! It owns no process itself. It sends requests to the host supervisor of each host, whose events
+//! arrive on one channel together with the signals. One thread, the caller's, owns all state and
+//! drives it with [`Supervisor::turn`].
+//!
+//! Hosts and nodes are named by their indices. A "step" is a change that a host's resource manager
+//! has made to a node's setting.
 
 mod hosts;
 mod node;
+mod placement;
 mod stop;
 
 use std::collections::VecDeque;
@@ -13,27 +20,27 @@ use std::path::{Path, PathBuf};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
-use crossbeam_channel::{Receiver, unbounded};
+use crossbeam_channel::{Receiver, Sender, unbounded};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use tidewire_graph::ReadyWhen;
 use tidewire_resources::Step;
 use tidewire_resources::report::Report as Latencies;
 
 use super::file_staging::Folders;
-use super::host_supervisor;
 use super::link::LinkEvent;
+use super::logs;
 use super::plan::{Plan, Program};
-use super::protocol::{HostEvent, Management, Request, Start};
+use super::protocol::{End, HostEvent, Management, Request, Start};
 use crate::base::control::{self, FromNode, ToNode};
 use crate::base::neighbour::Neighbourhood;
 use crate::kinds::kind::{NodeRole, StopPhase};
 
-pub use self::hosts::Host;
-pub use self::node::{Node, State};
+pub use self::hosts::SupervisedHost;
+pub use self::node::{FailureCount, NodeState, SupervisedNode};
 
-enum Event {
-    /// From the host with this index.
-    Of(usize, LinkEvent),
+enum SupervisorEvent {
+    /// Something has happened on a host, or to the link to it.
+    Link { host: usize, event: LinkEvent },
     /// SIGINT, SIGTERM or SIGHUP.
     Interrupted(i32),
 }
@@ -41,24 +48,26 @@ enum Event {
 /// How often recorders get the overview of all nodes.
 const OVERVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
+/// This many steps are kept for the status table and the dashboards.
 const MAX_SHOWN_STEPS: usize = 40;
 
 /// File of all steps, in the folder of the run.
 pub const STEPS: &str = "steps.jsonl";
 
 pub struct Supervisor {
-    /// By full name, in the order of the plan.
-    pub nodes: Vec<Node>,
-    /// Our own first.
-    pub hosts: Vec<Host>,
-    /// The last steps, the newest first.
+    /// The nodes are in the order of the plan.
+    pub nodes: Vec<SupervisedNode>,
+    /// The launcher's own host comes first.
+    pub hosts: Vec<SupervisedHost>,
+    /// The latest steps that changed a setting after its first value, the newest first.
     pub steps: VecDeque<Step>,
-    /// Those that were made after their node's first one.
+    /// How many such steps there have been in all.
     pub changes: u64,
     pub latencies: Latencies,
     folders: Folders,
-    events: Receiver<Event>,
+    events: Receiver<SupervisorEvent>,
     overview_sent: Instant,
+    /// Whether the last signal was SIGTERM, which a service manager may have sent to the nodes too.
     got_sigterm: bool,
     local_supervisor: Option<JoinHandle<()>>,
 }
@@ -66,28 +75,18 @@ pub struct Supervisor {
 impl Supervisor {
     /// Listens for signals and connects to all hosts; starts no node yet.
     pub fn new(plan: Plan, management: Management) -> anyhow::Result<Self> {
-        let (send, events) = unbounded();
-        let interrupted = send.clone();
-        let mut signals = signal_hook::iterator::Signals::new([
-            signal_hook::consts::SIGINT,
-            signal_hook::consts::SIGTERM,
-            signal_hook::consts::SIGHUP,
-        ])?;
-        thread::Builder::new().name("signals".into()).spawn(move || {
-            signals
-                .forever()
-                .try_for_each(|signal| interrupted.send(Event::Interrupted(signal)).ok())
-        })?;
-        let (hosts, local_supervisor) = hosts::call(&plan, management, &send)?;
+        let (event_sender, events) = unbounded();
+        forward_signals(event_sender.clone())?;
+        let (hosts, local_supervisor) = hosts::connect(&plan, management, &event_sender)?;
+
         let mut latencies = Latencies::default();
         for node in &plan.nodes {
-            node.demand
-                .resources
-                .deadline
-                .inspect(|deadline| latencies.expect(&node.name, *deadline));
+            if let Some(deadline) = node.demand.resources.deadline {
+                latencies.expect(&node.name, deadline);
+            }
         }
         Ok(Self {
-            nodes: plan.nodes.into_iter().map(Node::new).collect(),
+            nodes: plan.nodes.into_iter().map(SupervisedNode::new).collect(),
             hosts,
             steps: VecDeque::new(),
             changes: 0,
@@ -100,14 +99,17 @@ impl Supervisor {
         })
     }
 
-    /// Starts the nodes that are due, and handles events for at most `timeout`. Returns `true` when the user asked to stop.
+    /// Starts the nodes that are due, and handles events for at most `timeout`. Returns `true` when
+    /// the user asked to stop.
     pub fn turn(&mut self, timeout: Duration) -> bool {
-        self.look_for_ready();
+        self.check_readiness();
         self.start_due();
         self.send_overview();
+
         let deadline = Instant::now() + timeout;
         while let Ok(event) = self.events.recv_deadline(deadline) {
-            if self.take(event) {
+            let is_interrupt = self.handle_event(event);
+            if is_interrupt {
                 return true;
             }
             self.start_due();
@@ -125,135 +127,167 @@ impl Supervisor {
             return;
         }
         self.overview_sent = Instant::now();
-        let nodes = self
-            .nodes
-            .iter()
-            .map(|node| node.neighbour(node.host.map(|at| &self.hosts[at])))
-            .collect();
-        let all = Neighbourhood { nodes, steps: self.steps.iter().cloned().collect() };
-        let hears = |node: &&Node| {
-            matches!(node.plan.program, Program::Builtin(_)) && node.page().is_some()
-        };
-        for node in self.nodes.iter().filter(hears) {
-            self.request(node, |name| Request::Forward(name, ToNode::Nodes(all.clone())));
+
+        let nodes = self.nodes.iter().map(|node| {
+            let host = node.host.map(|index| &self.hosts[index]);
+            node.neighbour(host)
+        });
+        let overview =
+            Neighbourhood { nodes: nodes.collect(), steps: self.steps.iter().cloned().collect() };
+        for node in &self.nodes {
+            if node.is_builtin() && node.dashboard_url().is_some() {
+                self.request(node, |name| Request::Forward(name, ToNode::Nodes(overview.clone())));
+            }
         }
     }
 
-    /// Sends a request about a running node to its host supervisor.
-    fn request(&self, node: &Node, request: impl FnOnce(String) -> Request) {
-        if let Some(host) = node.host.filter(|_| node.alive) {
+    /// Sends a request about a node to its host, if the node has a process. `request` builds it
+    /// from the node's name.
+    fn request(&self, node: &SupervisedNode, request: impl FnOnce(String) -> Request) {
+        if node.has_process
+            && let Some(host) = node.host
+        {
             self.hosts[host].request(request(node.plan.name.clone()));
         }
     }
 
     /// Checks readiness by time and by log lines, and readiness timeouts.
-    fn look_for_ready(&mut self) {
+    fn check_readiness(&mut self) {
         for index in 0..self.nodes.len() {
             let node = &self.nodes[index];
+            if node.state != NodeState::Starting {
+                continue;
+            }
             // Its files may still be on their way to its host.
-            let (State::Starting, Some(started)) = (node.state, node.started) else { continue };
-            let ready = match &node.plan.readiness.when {
-                ReadyWhen::Started => true,
-                ReadyWhen::After(pause) => started.elapsed() >= *pause,
-                ReadyWhen::Log(pattern) => match regex::Regex::new(pattern) {
-                    Ok(pattern) => std::fs::read(self.log(&node.plan.name))
-                        .is_ok_and(|log| pattern.is_match(&String::from_utf8_lossy(&log))),
-                    // Checked when the file was read; a pattern we cannot judge must not hang.
-                    Err(_) => true,
-                },
-                ReadyWhen::Signal => false,
-            };
-            if ready {
-                self.works(index);
+            let Some(started) = node.started else { continue };
+
+            if self.meets_ready_condition(node, started) {
+                self.mark_ready(index);
             } else if started.elapsed() >= node.plan.readiness.timeout {
                 tracing::error!(node = node.plan.name, "is not ready in time; killed");
                 self.request(node, Request::Kill);
-                self.nodes[index].crashes("it was not ready in time");
-                self.nodes[index].state = State::Failed;
+                self.nodes[index].count_crash("it was not ready in time");
+                self.nodes[index].state = NodeState::Failed;
             }
         }
     }
 
-    fn works(&mut self, index: usize) {
-        self.nodes[index].works();
+    fn meets_ready_condition(&self, node: &SupervisedNode, started: Instant) -> bool {
+        match &node.plan.readiness.when {
+            ReadyWhen::Started => true,
+            ReadyWhen::After(pause) => started.elapsed() >= *pause,
+            ReadyWhen::Log(pattern) => {
+                // The pattern was checked when the file was read. One that we cannot judge must not
+                // hang the start.
+                let Ok(pattern) = regex::Regex::new(pattern) else { return true };
+                let Ok(log) = std::fs::read(self.log(&node.plan.name)) else { return false };
+                pattern.is_match(&String::from_utf8_lossy(&log))
+            }
+            // Such a node says so itself, in a message.
+            ReadyWhen::Signal => false,
+        }
+    }
+
+    fn mark_ready(&mut self, index: usize) {
+        self.nodes[index].mark_ready();
         self.request(&self.nodes[index], Request::Ready);
     }
 
     /// Whether every node is ready or has ended.
     pub fn all_up(&self) -> bool {
-        self.nodes.iter().all(|n| matches!(n.state, State::Ready | State::Done | State::Failed))
+        self.nodes.iter().all(|node| node.state == NodeState::Ready || node.has_ended())
     }
 
-    pub fn failed(&self) -> impl Iterator<Item = &Node> {
-        self.nodes.iter().filter(|n| n.state == State::Failed)
+    pub fn failed(&self) -> impl Iterator<Item = &SupervisedNode> {
+        self.nodes.iter().filter(|node| node.state == NodeState::Failed)
     }
 
-    /// Whether some source still works: a graph whose sources all ended is done.
-    pub fn has_sources(&self) -> bool {
+    /// Whether the run has sources and all of them have ended, which ends the run.
+    pub fn sources_have_ended(&self) -> bool {
         let mut sources =
-            self.nodes.iter().filter(|n| n.plan.phase == StopPhase::Source).peekable();
-        sources.peek().is_none() || sources.any(|n| !matches!(n.state, State::Done | State::Failed))
+            self.nodes.iter().filter(|node| node.plan.phase == StopPhase::Source).peekable();
+        sources.peek().is_some() && sources.all(SupervisedNode::has_ended)
+    }
+
+    pub fn nodes_at(&self, site: &str) -> impl Iterator<Item = &SupervisedNode> {
+        self.nodes.iter().filter(move |node| node.plan.site == site)
     }
 
     /// Log file of a node, also of one on another host.
     pub fn log(&self, node: &str) -> PathBuf {
-        host_supervisor::log(&self.logs(), node)
+        logs::path(&self.logs(), node)
     }
 
     /// The folder with the logs of all nodes.
     pub fn logs(&self) -> PathBuf {
-        self.folders.output.join("logs")
+        self.folders.logs()
     }
 
     pub fn last_lines(&self, node: &str, lines: usize) -> Vec<String> {
-        last_lines(&self.log(node), lines)
+        logs::last_lines(&self.log(node), lines)
     }
 
     /// Samples of a topic written at a site so far.
     pub fn written(&self, site: &str, topic: &str) -> u64 {
-        self.nodes.iter().filter(|n| n.plan.site == site).map(|n| n.topic(topic).written).sum()
+        self.nodes_at(site).map(|node| node.counts_on(topic).written).sum()
     }
 
     fn start_due(&mut self) {
         let now = Instant::now();
         for index in 0..self.nodes.len() {
-            let due = match self.nodes[index].state {
-                State::Waiting => self.nodes[index].plan.needs.iter().all(|need| {
-                    // A node that did its work and ended is as good as ready.
-                    self.nodes.iter().any(|n| {
-                        n.plan.name == *need && matches!(n.state, State::Ready | State::Done)
-                    })
-                }),
-                State::Backoff(until) => now >= until,
+            let node = &self.nodes[index];
+            let is_due = match node.state {
+                NodeState::Waiting => node.plan.needs.iter().all(|need| self.is_need_met(need)),
+                NodeState::Backoff(until) => now >= until,
                 _ => false,
             };
-            if let Some(host) = due.then(|| self.place(index)).flatten() {
+            if is_due && let Some(host) = self.choose_host(node) {
                 self.start(index, host);
             }
         }
     }
 
+    /// A node that has done its work and ended is as good as one that is ready.
+    fn is_need_met(&self, name: &str) -> bool {
+        self.nodes.iter().any(|node| {
+            node.plan.name == name && matches!(node.state, NodeState::Ready | NodeState::Done)
+        })
+    }
+
     fn start(&mut self, index: usize, host: usize) {
         let node = &mut self.nodes[index];
-        if let Some(from) = node.host.filter(|from| *from != host && node.restarts > 0) {
+        if let Some(previous) = node.host
+            && previous != host
+            && node.restarts > 0
+        {
             tracing::warn!(
                 node = node.plan.name,
-                from = self.hosts[from].name,
+                from = self.hosts[previous].name,
                 to = self.hosts[host].name,
                 "moves"
             );
         }
-        node.starts(host);
-        let mut plan = node.plan.clone();
+        node.mark_starting(host);
+
+        match self.start_request(index, host) {
+            Ok(start) => self.hosts[host].request(Request::Start(Box::new(start))),
+            Err(error) => self.handle_refusal(index, host, &format!("{error:#}")),
+        }
+    }
+
+    /// Fails if the node's files cannot be packed for another host.
+    fn start_request(&self, index: usize, host: usize) -> anyhow::Result<Start> {
+        let mut plan = self.nodes[index].plan.clone();
         if let Program::Builtin(spec) = &mut plan.program {
+            // Between hosts a participant may have no name, so a recorder there is also identified
+            // by its GUID prefix.
             for name in &mut spec.wait_for {
-                let far =
-                    self.nodes.iter().find(|it| it.plan.name == *name && it.host != Some(host));
-                if let Some(prefix) = far.and_then(|it| it.report.details["prefix"].as_str()) {
+                if let Some(prefix) = self.guid_prefix_if_elsewhere(name, host) {
                     *name = format!("{name}@{prefix}");
                 }
             }
         }
+
         let mut start = Start {
             node: plan.name,
             program: plan.program,
@@ -262,119 +296,151 @@ impl Supervisor {
             bus: plan.bus,
             files: Vec::new(),
         };
-        match if host == hosts::OWN { Ok(()) } else { self.folders.pack(&mut start) } {
-            Ok(()) => self.hosts[host].request(Request::Start(Box::new(start))),
-            Err(error) => self.refused(index, host, &format!("{error:#}")),
+        if host != hosts::LOCAL_HOST {
+            self.folders.pack(&mut start)?;
         }
+        Ok(start)
     }
 
-    /// Handles one event; `true` for an interrupt.
-    fn take(&mut self, event: Event) -> bool {
+    fn guid_prefix_if_elsewhere(&self, recorder: &str, host: usize) -> Option<&str> {
+        let node =
+            self.nodes.iter().find(|node| node.plan.name == recorder && node.host != Some(host))?;
+        node.report.details["prefix"].as_str()
+    }
+
+    /// Handles one event, and returns whether it was an interrupt.
+    fn handle_event(&mut self, event: SupervisorEvent) -> bool {
         match event {
-            Event::Interrupted(signal) => {
-                self.got_sigterm = signal == signal_hook::consts::SIGTERM;
-                return true;
+            SupervisorEvent::Interrupted(signal) => {
+                self.got_sigterm = signal == SIGTERM;
+                true
             }
-            Event::Of(host, LinkEvent::Open(requests)) => self.hosts[host].open(requests),
-            Event::Of(host, LinkEvent::Lost(why)) => self.lose(host, why),
-            Event::Of(host, LinkEvent::HostEvent(event)) => self.handle_host_event(host, event),
+            SupervisorEvent::Link { host, event } => {
+                match event {
+                    LinkEvent::Open(requests) => self.hosts[host].open(requests),
+                    LinkEvent::Lost(why) => self.handle_lost_host(host, why),
+                    LinkEvent::HostEvent(event) => self.handle_host_event(host, event),
+                }
+                false
+            }
         }
-        false
     }
 
     fn handle_host_event(&mut self, host: usize, event: HostEvent) {
-        let at = |name: &str| {
-            self.nodes
-                .iter()
-                .position(|it| it.plan.name == name && it.alive && it.host == Some(host))
-        };
         match event {
             HostEvent::Hello(abilities) => self.hosts[host].abilities = abilities,
             HostEvent::Read(reading) => self.hosts[host].reading = Some(reading),
-            HostEvent::Audited(audits) => self.hosts[host].audited = Some(audits),
-            HostEvent::Steps(steps) => self.note(host, steps),
-            HostEvent::Logged(name, text) => append(&self.log(&name), text.as_bytes()),
-            HostEvent::Started(name) => at(&name)
-                .into_iter()
-                .for_each(|index| self.nodes[index].started = Some(Instant::now())),
-            HostEvent::Refused(name, why) => {
-                at(&name).into_iter().for_each(|index| self.refused(index, host, &why))
+            HostEvent::Audited(answer) => self.hosts[host].audited = Some(answer),
+            HostEvent::Steps(steps) => self.record_steps(host, steps),
+            HostEvent::Logged(name, text) => append_or_warn(&self.log(&name), text.as_bytes()),
+            HostEvent::Started(name) => {
+                let Some(index) = self.running_node(&name, host) else { return };
+                self.nodes[index].started = Some(Instant::now());
             }
-            HostEvent::Message(name, message) => at(&name)
-                .into_iter()
-                .for_each(|index| self.handle_node_message(index, message.clone())),
+            HostEvent::Refused(name, why) => {
+                let Some(index) = self.running_node(&name, host) else { return };
+                self.handle_refusal(index, host, &why);
+            }
+            HostEvent::Message(name, message) => {
+                let Some(index) = self.running_node(&name, host) else { return };
+                self.handle_node_message(index, message);
+            }
             HostEvent::Ended(name, end) => {
-                let log = self.log(&name);
-                at(&name).into_iter().for_each(|index| self.nodes[index].ended(&end, &log));
+                let Some(index) = self.running_node(&name, host) else { return };
+                self.end_node(index, &end);
             }
             HostEvent::Heartbeat => {}
         }
     }
 
+    /// The index of the node that an event is about, unless the node has ended or moved meanwhile.
+    fn running_node(&self, name: &str, host: usize) -> Option<usize> {
+        self.nodes.iter().position(|node| node.plan.name == name && node.runs_on(host))
+    }
+
+    fn end_node(&mut self, index: usize, end: &End) {
+        let log = self.log(&self.nodes[index].plan.name);
+        self.nodes[index].handle_end(end, &log);
+    }
+
     fn handle_node_message(&mut self, index: usize, message: FromNode) {
         match message {
-            FromNode::Ready(true) if self.nodes[index].state == State::Starting => {
-                self.works(index)
+            FromNode::Ready(true) if self.nodes[index].state == NodeState::Starting => {
+                self.mark_ready(index);
             }
             FromNode::Stats(report) | FromNode::Final(report) => {
-                (self.nodes[index].report, self.nodes[index].reported) = (report, Instant::now());
+                self.nodes[index].report = report;
+                self.nodes[index].reported = Instant::now();
             }
-            FromNode::Latency(all) => {
-                let node = &self.nodes[index].plan;
-                // Rows of windows carry the time of their window, so their age is not a latency.
-                let streams = || {
-                    self.nodes.iter().filter(|it| {
-                        it.has_role(NodeRole::WritesWindows) && it.plan.site == node.site
-                    })
-                };
-                let is_old =
-                    |topic: &String| streams().any(|it| it.topics().any(|own| own == topic));
-                all.iter()
-                    .filter(|it| !is_old(&it.topic))
-                    .for_each(|it| self.latencies.add(&node.name, it));
+            FromNode::Latency(measurements) => {
+                let plan = &self.nodes[index].plan;
+                for measured in &measurements {
+                    if !self.carries_window_times(&plan.site, &measured.topic) {
+                        self.latencies.add(&plan.name, measured);
+                    }
+                }
             }
             FromNode::Ready(_) | FromNode::Hello { .. } => {}
         }
     }
 
-    fn note(&mut self, host: usize, steps: Vec<Step>) {
+    /// The rows of a continuous query carry the time of their window, so their age is not a
+    /// latency.
+    fn carries_window_times(&self, site: &str, topic: &str) -> bool {
+        let queries = self.nodes_at(site).filter(|node| node.has_role(NodeRole::WritesWindows));
+        queries.flat_map(SupervisedNode::topics).any(|written| written == topic)
+    }
+
+    /// Appends all steps to the run's file, and keeps the latest changes for display.
+    fn record_steps(&mut self, host: usize, steps: Vec<Step>) {
         let mut lines = Vec::new();
         for step in steps {
             let mut line = serde_json::json!(step);
             line["host"] = self.hosts[host].name.clone().into();
+            // Writing JSON into memory cannot fail.
             let _ = control::send(&mut lines, &line);
-            if !step.before.is_empty() {
+
+            let is_first_value = step.before.is_empty();
+            if !is_first_value {
                 self.changes += 1;
                 self.steps.push_front(step);
             }
         }
         self.steps.truncate(MAX_SHOWN_STEPS);
-        append(&self.folders.output.join(STEPS), &lines);
+        append_or_warn(&self.folders.output.join(STEPS), &lines);
     }
 }
 
 impl Drop for Supervisor {
-    /// No node outlives its launcher: a host supervisor ends its nodes when its request channel closes.
+    /// No node outlives its launcher: a host supervisor ends its nodes when its request channel
+    /// closes.
     fn drop(&mut self) {
         self.hosts.clear();
         // Unread events may still hold request channels.
         self.events = crossbeam_channel::never();
-        let _ = self.local_supervisor.take().map(JoinHandle::join);
+        if let Some(thread) = self.local_supervisor.take() {
+            let _ = thread.join();
+        }
     }
 }
 
-/// A full disk does not end the run.
-fn append(file: &Path, bytes: &[u8]) {
-    let open = File::options().create(true).append(true).open(file);
-    let written = open
-        .and_then(|mut it| it.write_all(bytes))
-        .with_context(|| format!("cannot write {}", file.display()));
-    written.unwrap_or_else(|error| tracing::warn!("{error:#}"));
+/// Starts a thread that turns the signals that end a run into events.
+fn forward_signals(events: Sender<SupervisorEvent>) -> std::io::Result<()> {
+    let mut signals = signal_hook::iterator::Signals::new([SIGINT, SIGTERM, SIGHUP])?;
+    thread::Builder::new().name("signals".into()).spawn(move || {
+        for signal in signals.forever() {
+            if events.send(SupervisorEvent::Interrupted(signal)).is_err() {
+                break;
+            }
+        }
+    })?;
+    Ok(())
 }
 
-pub fn last_lines(log: &Path, lines: usize) -> Vec<String> {
-    let text = std::fs::read(log).map(|b| String::from_utf8_lossy(&b).into_owned());
-    let text = text.unwrap_or_default();
-    let all: Vec<&str> = text.lines().collect();
-    all[all.len().saturating_sub(lines)..].iter().map(|l| (*l).to_owned()).collect()
+/// A failure is only logged, since a full disk must not end the run.
+fn append_or_warn(path: &Path, bytes: &[u8]) {
+    let opened = File::options().create(true).append(true).open(path);
+    if let Err(error) = opened.and_then(|mut file| file.write_all(bytes)) {
+        tracing::warn!("cannot write {}: {error}", path.display());
+    }
 }

@@ -1,49 +1,51 @@
-//! Stops the nodes in an order that loses no samples.
+//! Stops the nodes in an order that loses no samples: sources, then detectors, then bridges, then
+//! recorders. Each of these phases waits for the one before. No node depends on viewers, so they
+//! close meanwhile.
 
 use std::time::{Duration, Instant};
 
-use super::{Node, State, Supervisor};
+use super::hosts::LOCAL_HOST;
+use super::{NodeState, SupervisedNode, Supervisor};
 use crate::base::control::{SIGNALLED, ToNode};
 use crate::kinds::kind::StopPhase;
-use crate::up::plan::Program;
 use crate::up::protocol::Request;
 
 /// How long a built-in node may take to report a SIGTERM that it got together with the launcher.
 const SIGNAL_REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 
-impl Node {
-    fn is_local(&self) -> bool {
-        self.alive && self.host == Some(0)
-    }
+/// Bridges stay up this much longer, since the last anomalies are still in flight to other sites.
+const BRIDGE_DRAIN_TIME: Duration = Duration::from_millis(200);
 
+/// How long recorders may take to receive all that was written, before they are asked to stop.
+const RECORDER_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long the ends of killed nodes get to arrive.
+const KILL_REPORT_TIME: Duration = Duration::from_millis(300);
+
+/// A wait checks its condition at least this often.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+impl SupervisedNode {
+    /// Whether it is an external program that runs on the launcher's host.
     fn is_local_program(&self) -> bool {
-        self.is_local() && matches!(self.plan.program, Program::External { .. })
+        self.runs_on(LOCAL_HOST) && !self.is_builtin()
     }
 }
 
 impl Supervisor {
-    /// Stops all nodes, phase by phase, within a bounded time. A second interrupt kills what is left.
+    /// Stops all nodes, phase by phase, within a bounded time. A second interrupt kills what is
+    /// left.
     pub fn stop(&mut self) {
-        self.hosts.iter().for_each(|host| host.request(Request::Freeze));
-        for node in self.nodes.iter().filter(|node| node.alive) {
-            // An interpreter may have an older package, which would stop at an unknown message.
-            if node.plan.kind.is_some_and(|kind| kind.hooks.exec.is_none()) {
-                self.request(node, |name| Request::Forward(name, ToNode::Stopping));
-            }
-        }
-        for node in &mut self.nodes {
-            let rests = matches!(node.state, State::Backoff(_));
-            let has_no_host = rests && node.host.is_some_and(|at| self.hosts[at].lost.is_some());
-            node.broken = node.errors > u32::from(!rests) || has_no_host;
-        }
+        self.announce_shutdown();
+        self.mark_broken_nodes();
+
         self.request_stop(StopPhase::Viewer);
         for phase in StopPhase::SEQUENCE {
-            if phase == StopPhase::Bridge && self.living(phase).next().is_some() {
-                // The last anomalies are still in flight to the other site.
-                self.settle(Duration::from_millis(200));
+            if phase == StopPhase::Bridge && self.running_in(phase).next().is_some() {
+                self.handle_events_for(BRIDGE_DRAIN_TIME);
             }
             if phase == StopPhase::Recorder {
-                self.wait_until(Duration::from_secs(5), Self::received_all);
+                self.wait_until(RECORDER_CATCH_UP_TIMEOUT, Self::received_all);
             }
             self.request_stop(phase);
             self.await_end(phase);
@@ -51,14 +53,43 @@ impl Supervisor {
         self.await_end(StopPhase::Viewer);
     }
 
-    fn living(&self, phase: StopPhase) -> impl Iterator<Item = &Node> {
-        self.nodes.iter().filter(move |node| node.plan.phase == phase && node.alive)
+    /// Has the hosts stop adapting resources. Also tells the built-in nodes, which then wait for
+    /// their phase even if they got the same signal as the launcher.
+    fn announce_shutdown(&self) {
+        for host in &self.hosts {
+            host.request(Request::Freeze);
+        }
+        for node in &self.nodes {
+            // An interpreter may have an older package, which would stop at an unknown message.
+            if node.plan.kind.is_some_and(|kind| kind.hooks.exec.is_none()) {
+                self.request(node, |name| Request::Forward(name, ToNode::Stopping));
+            }
+        }
     }
 
-    fn settle(&mut self, time: Duration) {
+    /// Marks the nodes that restarts have not brought back, before the shutdown changes their
+    /// states.
+    fn mark_broken_nodes(&mut self) {
+        for node in &mut self.nodes {
+            node.broken = if matches!(node.state, NodeState::Backoff(_)) {
+                let has_lost_host = node.host.is_some_and(|host| self.hosts[host].lost.is_some());
+                node.errors_in_a_row > 0 || has_lost_host
+            } else {
+                // A node that runs again after a single error has recovered.
+                node.errors_in_a_row > 1
+            };
+        }
+    }
+
+    fn running_in(&self, phase: StopPhase) -> impl Iterator<Item = &SupervisedNode> {
+        self.nodes.iter().filter(move |node| node.plan.phase == phase && node.has_process)
+    }
+
+    /// Unlike the other waits, this one ignores interrupts.
+    fn handle_events_for(&mut self, time: Duration) {
         let deadline = Instant::now() + time;
         while let Ok(event) = self.events.recv_deadline(deadline) {
-            self.take(event);
+            self.handle_event(event);
         }
     }
 
@@ -66,10 +97,10 @@ impl Supervisor {
     fn wait_until(&mut self, timeout: Duration, done: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + timeout;
         while !done(self) && Instant::now() < deadline {
-            let nap = deadline.min(Instant::now() + Duration::from_millis(50));
-            if let Ok(event) = self.events.recv_deadline(nap)
-                && self.take(event)
-            {
+            let next_check = deadline.min(Instant::now() + POLL_INTERVAL);
+            let Ok(event) = self.events.recv_deadline(next_check) else { continue };
+            let is_interrupt = self.handle_event(event);
+            if is_interrupt {
                 return;
             }
         }
@@ -77,72 +108,91 @@ impl Supervisor {
 
     /// Whether the recorders have received what was written at their sites.
     fn received_all(&self) -> bool {
-        self.living(StopPhase::Recorder).all(|recorder| {
+        self.running_in(StopPhase::Recorder).all(|recorder| {
             // After a restart the gap never closes: there is nothing to wait for.
             recorder.restarts > 0
                 || recorder.topics().all(|topic| {
-                    recorder.topic(topic).received >= self.written(&recorder.plan.site, topic)
+                    recorder.counts_on(topic).received >= self.written(&recorder.plan.site, topic)
                 })
         })
     }
 
     /// Asks the nodes of a phase to stop.
     fn request_stop(&mut self, phase: StopPhase) {
-        for node in self.nodes.iter_mut().filter(|n| n.plan.phase == phase) {
+        for node in self.nodes.iter_mut().filter(|node| node.plan.phase == phase) {
             match node.state {
-                State::Starting | State::Ready => {
-                    (node.state, node.stop_requested) = (State::Stopping, Instant::now())
+                NodeState::Starting | NodeState::Ready => {
+                    node.state = NodeState::Stopping;
+                    node.stop_requested = Instant::now();
                 }
-                State::Waiting | State::Backoff(_) => node.state = State::Done,
-                _ => {}
+                NodeState::Waiting | NodeState::Backoff(_) => node.state = NodeState::Done,
+                NodeState::Stopping | NodeState::Done | NodeState::Failed => {}
             }
         }
-        let programs = |this: &Self| {
-            let programs = this.living(phase).filter(|node| node.is_local_program());
-            programs.map(|node| node.plan.stop_timeout).min()
-        };
-        let others = self.living(phase).filter(|node| !node.is_local_program());
-        others.for_each(|node| self.request(node, Request::Stop));
-        if let Some(timeout) = programs(self)
+        for node in self.running_in(phase).filter(|node| !node.is_local_program()) {
+            self.request(node, Request::Stop);
+        }
+
+        // Many programs quit at once on a second SIGTERM, so ours is delayed if they seem to have
+        // one. It is still sent, since `pkill tidewire` does not give them a first one.
+        let shortest_timeout = self.local_programs(phase).map(|node| node.plan.stop_timeout).min();
+        if let Some(timeout) = shortest_timeout
             && self.all_got_sigterm()
         {
-            // Many programs quit at once on a second SIGTERM, so ours is delayed. It is still sent, since `pkill tidewire` does not give
-            // them a first one.
-            self.wait_until(timeout / 2, |this| programs(this).is_none());
+            self.wait_until(timeout / 2, |this| this.local_programs(phase).next().is_none());
         }
-        let programs = self.living(phase).filter(|node| node.is_local_program());
-        programs.for_each(|node| self.request(node, Request::Stop));
+        for node in self.local_programs(phase) {
+            self.request(node, Request::Stop);
+        }
     }
 
-    /// Whether the SIGTERM seems to have gone to every process, as systemd sends it by default. Only built-in nodes can report that.
+    fn local_programs(&self, phase: StopPhase) -> impl Iterator<Item = &SupervisedNode> {
+        self.running_in(phase).filter(|node| node.is_local_program())
+    }
+
+    /// Whether the SIGTERM seems to have gone to every process, as systemd sends it by default.
+    /// Only built-in nodes can report that, so this waits a moment for them.
     fn all_got_sigterm(&mut self) -> bool {
-        let reported = |this: &Self| {
-            this.nodes.iter().any(|node| node.is_local() && node.report.details[SIGNALLED] == true)
-        };
         if self.got_sigterm {
-            self.wait_until(SIGNAL_REPORT_TIMEOUT, reported);
+            self.wait_until(SIGNAL_REPORT_TIMEOUT, Self::local_node_reports_signal);
         }
-        self.got_sigterm && reported(self)
+        // Another signal may have changed the flag during the wait.
+        self.got_sigterm && self.local_node_reports_signal()
     }
 
-    /// Waits until the nodes of a phase have ended; kills what does not.
+    fn local_node_reports_signal(&self) -> bool {
+        self.nodes
+            .iter()
+            .any(|node| node.runs_on(LOCAL_HOST) && node.report.details[SIGNALLED] == true)
+    }
+
+    /// Waits until the nodes of a phase have ended, and kills those that take too long.
     fn await_end(&mut self, phase: StopPhase) {
-        let kill =
-            |this: &Self| this.living(phase).for_each(|node| this.request(node, Request::Kill));
-        while let Some(deadline) =
-            self.living(phase).map(|n| n.stop_requested + n.plan.stop_timeout).max()
-        {
+        while let Some(deadline) = self.latest_stop_deadline(phase) {
             let Ok(event) = self.events.recv_deadline(deadline) else {
-                self.living(phase).for_each(|node| {
-                    tracing::error!(node = node.plan.name, "did not stop in time; killed")
-                });
-                kill(self);
-                return self.settle(Duration::from_millis(300));
+                for node in self.running_in(phase) {
+                    tracing::error!(node = node.plan.name, "did not stop in time; killed");
+                }
+                self.kill(phase);
+                self.handle_events_for(KILL_REPORT_TIME);
+                return;
             };
             // A second interrupt kills at once.
-            if self.take(event) {
-                kill(self);
+            let is_interrupt = self.handle_event(event);
+            if is_interrupt {
+                self.kill(phase);
             }
+        }
+    }
+
+    /// Returns `None` once no node of the phase runs.
+    fn latest_stop_deadline(&self, phase: StopPhase) -> Option<Instant> {
+        self.running_in(phase).map(|node| node.stop_requested + node.plan.stop_timeout).max()
+    }
+
+    fn kill(&self, phase: StopPhase) {
+        for node in self.running_in(phase) {
+            self.request(node, Request::Kill);
         }
     }
 }
