@@ -45,7 +45,7 @@ pub async fn get(Authorized { context, caller, .. }: Authorized<PerRequest>) -> 
         "damaged_files": damage.len(),
         "recording": recording,
         "version": env!("CARGO_PKG_VERSION"),
-        "commit": shared.embedding.commit.unwrap_or("unknown"),
+        "commit": context.embedding.commit.unwrap_or("unknown"),
     });
     (http_status, response::json(&body)).into_response()
 }
