@@ -174,6 +174,9 @@ tests_of_release() {
       crates+=(-p "$(sed -n '0,/^name/s/^name = "\(.*\)"/\1/p' "$manifest")")
     done
     git checkout --quiet "$release" -- $(git ls-tree -r --name-only "$release" | grep -E '(^|/)examples/.*\.rs$')
+    # The one edit that docs/guides/upgrade.md asks of programs of the first release.
+    [[ $release != "${RELEASES[0]}" ]] ||
+      sed -i 's/times.contains(time) && \*\*value/times.contains(*time) \&\& **value/' recorder/influxql/tests/support/memory.rs
     cargo check --quiet --locked --profile demo --workspace --examples
     # Another wrapper keeps these artifacts apart from those of the checkout.
     echo "# $release" >>deploy/test-rustc.sh
