@@ -530,6 +530,13 @@ mod tests {
     }
 
     #[test]
+    fn a_long_chain_of_intervals_does_not_overflow_the_stack() {
+        let chain = "2021-04-07 18:05/".repeat(100_000);
+        assert_eq!(parse(&chain), None);
+        assert_eq!(parse(&(chain + "2021-04-08")), parse("2021-04-07 18:05"));
+    }
+
+    #[test]
     fn what_is_no_time_stays_none() {
         for text in [
             "",
