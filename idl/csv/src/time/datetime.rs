@@ -122,8 +122,21 @@ struct WrittenClock {
     is_next_day: bool,
 }
 
-/// Parses a cell that is a date, a time of day or both, and nothing else.
+/// Parses a cell that is a date, a time of day or both, and nothing else. For an interval,
+/// `start/end`, the result is its start.
 pub(crate) fn parse(text: &str) -> Option<DateTimeParts> {
+    let (start, mut after_slash) = parse_up_to_slash(text)?;
+    // A cell can hold more slashes than the stack has room for, so this must not recurse.
+    while let Some(text) = after_slash {
+        let (_end, rest) = parse_up_to_slash(text).filter(|(end, _)| end.date.is_some())?;
+        after_slash = rest;
+    }
+    Some(start)
+}
+
+/// Parses one time. If it starts an interval, the text after the `/` is returned too.
+#[inline]
+fn parse_up_to_slash(text: &str) -> Option<(DateTimeParts, Option<&str>)> {
     let text = text.trim();
     // Most cells are numbers or words, and many of them can be turned away cheaply.
     if text.len() < MIN_TIME_BYTES || !has_digit(text) {
@@ -146,13 +159,11 @@ pub(crate) fn parse(text: &str) -> Option<DateTimeParts> {
 
     if parts.time.is_some() {
         parts.offset = cursor.attempt(TimeCursor::offset);
-        // In an interval, `start/end`, the end must have a date, too. The row's time is the start.
         if parts.date.is_some() && cursor.eat('/') {
-            let end = parse(cursor.rest)?;
-            return end.date.is_some().then_some(parts);
+            return Some((parts, Some(cursor.rest)));
         }
     }
-    cursor.rest.is_empty().then_some(parts)
+    cursor.rest.is_empty().then_some((parts, None))
 }
 
 /// The date of a cell that [`parse`] accepts.
