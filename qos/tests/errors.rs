@@ -232,3 +232,28 @@ fn properties_are_those_of_security() {
     let text = in_properties(&format!("{one}</element>{one}</element>"));
     assert!(text.contains("appears twice"), "{text}");
 }
+
+#[test]
+fn a_quoted_line_shows_no_key_and_no_password() {
+    let key = "<name>dds.sec.auth.private_key</name>";
+    let password = "<name>dds.sec.auth.password</name>";
+    for property in [
+        format!("{key}<value>-----BEGIN PRIVATE KEY-----swordfish</value>"),
+        format!("{key}<value>pkcs11:object=k?pin-value=swordfish</value>"),
+        format!("<value><![CDATA[swordfish]]></value>{key}"),
+        format!("{password}<value>swordfish</value><propagate>true</propagate>"),
+        "<name>dds.sec.auth.pasword</name><value>swordfish</value>".to_owned(),
+        // This one is not well-formed.
+        format!("{password}<value>\nswordfish & chips</value>"),
+    ] {
+        let text = in_properties(&format!("<element>{property}</element>"));
+        assert!(!text.contains("swordfish"), "{text}");
+    }
+
+    let text = error(&format!(
+        "<profiles><participant profile_name=\"p\"><rtps><propertiesPolicy><properties>\
+         <property>{key}<value>swordfish</value></property>\
+         </properties></propertiesPolicy></rtps></participant></profiles>"
+    ));
+    assert!(text.contains(&format!("{key}<value>*********</value></property>")), "{text}");
+}
