@@ -12,6 +12,7 @@
 use roxmltree::{Document, Node};
 
 use super::reader::{XmlReader, child_elements};
+use super::secrets::hide_secrets;
 use super::{BaseName, EntityDef, EntityKind, IgnoredSetting, ProfileDef};
 use crate::error::Problem;
 
@@ -61,6 +62,7 @@ pub(crate) fn parse(file: &str, source: &str) -> ParsedFile {
 /// Turns an error of the XML parser into a problem with a place.
 fn markup_problem(file: &str, source: &str, error: &roxmltree::Error) -> Problem {
     let pos = error.pos();
+    let source = hide_secrets(source);
     let text = source.lines().nth(pos.row.saturating_sub(1) as usize).unwrap_or("");
     // The parser's message ends in the position, which the problem shows by itself.
     let message = error.to_string();

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use tidewire_text::TextError;
 
+use super::secrets::hide_secrets;
 use crate::error::Problem;
 
 /// The text of a file, or the place of its first invalid byte.
@@ -21,13 +22,14 @@ fn encoding_problem(file: &str, bytes: &[u8], error: &TextError) -> Problem {
     let text = bytes.split(|byte| *byte == b'\n').nth(line - 1).unwrap_or_default();
     // The error counts bytes, but a problem counts characters.
     let before = String::from_utf8_lossy(&text[..(byte_column - 1).min(text.len())]);
+    let source = hide_secrets(&String::from_utf8_lossy(bytes));
 
     Problem {
         file: file.to_owned(),
         line: u32::try_from(line).unwrap_or(u32::MAX),
         column: u32::try_from(before.chars().count()).unwrap_or(u32::MAX - 1) + 1,
         width: 1,
-        text: String::from_utf8_lossy(text).trim_end().to_owned(),
+        text: source.lines().nth(line - 1).unwrap_or_default().trim_end().to_owned(),
         what: match error {
             TextError::NotUtf8 { byte, .. } => format!("byte 0x{byte:02x} is not UTF-8"),
             other => other.to_string(),

@@ -14,6 +14,7 @@ mod place;
 mod policy;
 mod property;
 mod reader;
+mod secrets;
 mod value;
 mod variables;
 

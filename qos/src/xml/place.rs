@@ -12,10 +12,11 @@ impl XmlReader<'_> {
         let start = start.min(self.source.len());
         let before = &self.source[..start];
         let line_start = before.rfind('\n').map_or(0, |index| index + 1);
-        let text = self.source[line_start..].lines().next().unwrap_or("");
+        let line_index = before.matches('\n').count();
+        let text = self.quotable_source.lines().nth(line_index).unwrap_or("");
         FilePlace {
             file: self.file.to_owned(),
-            line: before.matches('\n').count() as u32 + 1,
+            line: line_index as u32 + 1,
             column: before[line_start..].chars().count() as u32 + 1,
             width,
             text: text.to_owned(),

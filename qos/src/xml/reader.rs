@@ -10,6 +10,7 @@ use std::collections::HashMap;
 use roxmltree::Node;
 
 use super::IgnoredSetting;
+use super::secrets::hide_secrets;
 use crate::error::{FilePlace, Problem};
 use crate::suggest;
 
@@ -17,6 +18,8 @@ pub(super) struct XmlReader<'d> {
     /// What messages call the file.
     pub file: &'d str,
     pub source: &'d str,
+    /// The source without its secrets. Problems quote their lines from this.
+    pub quotable_source: String,
     pub problems: Vec<Problem>,
     /// Ignored settings of the current profile, or outside of profiles.
     pub ignored: Vec<IgnoredSetting>,
@@ -31,6 +34,7 @@ impl<'d> XmlReader<'d> {
         Self {
             file,
             source,
+            quotable_source: hide_secrets(source),
             problems: Vec::new(),
             ignored: Vec::new(),
             is_fast_dds: false,
