@@ -1,6 +1,9 @@
 //! The diagnostics for invalid IDL.
 
-use tidewire_idl::{IdlError, TypeRegistry};
+use std::collections::{BTreeMap, BTreeSet};
+
+use tidewire_idl::descriptor::{Definition, Member, TypeRef};
+use tidewire_idl::{Codec, IdlError, TypeDescriptor, TypeRegistry};
 
 fn error(name: &str, text: &str) -> String {
     TypeRegistry::new().add_str(name, text).unwrap_err().to_string()
@@ -169,4 +172,31 @@ error: unknown type `flaot64`
   | ^^^^^^^
   = help: did you mean `float64`?";
     assert_eq!(error, expected);
+}
+
+#[test]
+fn a_long_chain_of_structs_does_not_overflow_the_stack() {
+    // The outermost struct has the first name, and so is checked first.
+    let mut text = "struct S20000 { long x; };\n".to_owned();
+    for level in (0..20_000).rev() {
+        text += &format!("struct S{level} {{ S{} inner; }};\n", level + 1);
+    }
+    let error = error("a.idl", &text);
+    assert!(error.contains("types nest deeper than 64 at `S64`"), "{error}");
+}
+
+#[test]
+fn a_descriptor_cannot_hide_its_depth_by_using_inner_types_first() {
+    let member = |level: usize| {
+        Member::new(level, &format!("s{level}"), TypeRef::Named(format!("S{level}")))
+    };
+    let mut types = BTreeMap::from([("S0".to_owned(), Definition::structure(Vec::new()))]);
+    for level in 1..300 {
+        types.insert(format!("S{level}"), Definition::structure(vec![member(level - 1)]));
+    }
+    types.insert("All".to_owned(), Definition::structure((0..300).map(member).collect()));
+
+    let descriptor = TypeDescriptor { name: "All".to_owned(), types, inexact: BTreeSet::new() };
+    let Err(error) = Codec::new(&descriptor) else { panic!("the type is accepted") };
+    assert!(error.to_string().contains("nest deeper"), "{error}");
 }
