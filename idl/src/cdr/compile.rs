@@ -21,6 +21,10 @@ use crate::fixed::FixedType;
 
 /// The most nodes in a plan, so that nested types cannot make it explode.
 const MAX_NODES: usize = 1 << 16;
+/// A walk of the plan recurses once per level. [`MAX_DEPTH`] alone does not bound that, because a
+/// type that is already compiled is not entered again. This leaves room for collections between
+/// the levels of named types that the IDL parser accepts.
+const MAX_HEIGHT: usize = 4 * MAX_DEPTH;
 /// The most elements in an array, counting those of the arrays that are its elements.
 const MAX_ELEMENTS: usize = 1 << 28;
 
@@ -100,8 +104,28 @@ impl<'a> PlanCompiler<'a> {
             let name = &self.descriptor.name;
             return Err(unusable(format!("a value of `{name}` takes more than 1 GiB")));
         }
-        self.nodes.push(Node { kind, min_size, default_cost });
+        let height = self.height(&kind);
+        if height > MAX_HEIGHT {
+            return Err(unusable(format!("types nest deeper than {MAX_HEIGHT}")));
+        }
+        self.nodes.push(Node { kind, min_size, default_cost, height });
         Ok(self.nodes.len() - 1)
+    }
+
+    fn height(&self, kind: &NodeKind) -> usize {
+        let highest_part = match kind {
+            NodeKind::Sequence { element, .. } | NodeKind::Array { element, .. } => {
+                Some(self.nodes[*element].height)
+            }
+            NodeKind::Struct(structure) => {
+                structure.members.iter().map(|member| self.nodes[member.node].height).max()
+            }
+            NodeKind::Union(union) => {
+                union.cases.iter().map(|case| self.nodes[case.member.node].height).max()
+            }
+            _ => None,
+        };
+        highest_part.map_or(0, |height| height + 1)
     }
 
     fn compile_named(&mut self, name: &str, depth: usize) -> Result<NodeId, CdrError> {

@@ -37,6 +37,8 @@ pub(crate) struct Node {
     /// The approximate memory of a default value. A decoder charges it to the reader's budget when
     /// it makes up a missing member.
     pub default_cost: usize,
+    /// How many levels of nodes lie below this one.
+    pub height: usize,
 }
 
 /// What a node describes. `bytes` is a size on the wire, a `bound` of `usize::MAX` means unbounded,

@@ -93,6 +93,11 @@ impl Parser<'_> {
             None => {}
         }
 
+        // This is checked on the way down, before a long chain of types overflows the stack.
+        if depth >= MAX_DEPTH {
+            return Err(NestingError::Deep(name.to_owned()));
+        }
+
         heights.insert(name.to_owned(), None);
         let mut height = 0;
         if let Some(definition) = self.parsed.types.get(name) {
@@ -101,7 +106,7 @@ impl Parser<'_> {
             }
         }
 
-        if height >= MAX_DEPTH || depth >= MAX_DEPTH {
+        if height >= MAX_DEPTH {
             return Err(NestingError::Deep(name.to_owned()));
         }
         heights.insert(name.to_owned(), Some(height));
