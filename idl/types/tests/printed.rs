@@ -44,6 +44,18 @@ fn every_idl_construct_round_trips() {
 }
 
 #[test]
+fn the_members_of_a_union_keep_their_ids() {
+    for text in [
+        "union U switch (long) { case 1: @id(1) long a; case 2: long b; };",
+        "@mutable union U switch (long) { case 1: @id(7) long a; case 2: @id(2) long b; };",
+    ] {
+        let mut types = TypeRegistry::new();
+        types.add_str("u.idl", text).unwrap();
+        assert_comes_back(&types.get("U").unwrap());
+    }
+}
+
+#[test]
 fn a_name_is_absolute_where_another_would_hide_it() {
     let mut types = TypeRegistry::new();
     let text = "struct Head { long global; };
