@@ -42,6 +42,7 @@ mod unions;
 pub(crate) use keylist::merge_keys;
 pub(crate) use read::{SourceText, read};
 pub(crate) use references::{collect_descriptor, referenced_types, resolve_ros_names};
+pub(crate) use unions::first_case_id;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

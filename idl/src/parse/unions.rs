@@ -18,6 +18,13 @@ struct CaseLabels {
     is_default: bool,
 }
 
+/// The id of a union's first member, unless it has an `@id`. Under a parameter list id 0 is the
+/// discriminator's. Elsewhere ids do not go over the wire, and types are compared with those of
+/// Cyclone DDS, which counts from 0.
+pub(crate) fn first_case_id(extensibility: Extensibility) -> u32 {
+    u32::from(extensibility == Extensibility::Mutable)
+}
+
 impl Parser<'_> {
     /// Parses a union after its keyword. Returns its scoped name.
     pub fn union(&mut self, annotations: Annotations, doc: Option<Rc<str>>) -> ParseResult<String> {
@@ -44,9 +51,7 @@ impl Parser<'_> {
         self.expect("{")?;
         let full_name = self.declare(&name, span)?;
         let extensibility = annotations.extensibility.unwrap_or(Extensibility::Final);
-        // Under a parameter list id 0 is the discriminator's. Elsewhere ids do not go over the
-        // wire, and types are compared with those of Cyclone DDS, which counts from 0.
-        let first_id = u32::from(extensibility == Extensibility::Mutable);
+        let first_id = first_case_id(extensibility);
         let mut cases = Vec::new();
         self.aggregate_body("union", &name, span, |parser| {
             parser.case(&full_name, &discriminator, first_id, &mut cases)

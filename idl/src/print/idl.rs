@@ -9,6 +9,7 @@ use crate::descriptor::{
 };
 use crate::fixed::FixedType;
 use crate::parse::cursor::KEYWORDS;
+use crate::parse::first_case_id;
 
 impl TypeDescriptor {
     /// The type and all that it refers to as OMG IDL 4.2, which gives the same type again.
@@ -72,7 +73,7 @@ impl IdlPrinter<'_> {
             }
             Definition::Union { extensibility, discriminator, discriminator_is_key, cases } => {
                 let PrintedMembers { typedefs, body } =
-                    self.union_cases(name, identifier, discriminator, cases);
+                    self.union_cases(name, identifier, *extensibility, discriminator, cases);
                 let key = if *discriminator_is_key { "@key " } else { "" };
                 let ty = self.spell(discriminator, identifier, &mut String::new());
                 let annotation = extensibility_annotation(*extensibility);
@@ -100,7 +101,12 @@ impl IdlPrinter<'_> {
         let mut printed = PrintedMembers::default();
         let mut next_id = first_id;
         for member in members {
-            self.member(identifier.trim_start_matches('_'), member, next_id, &mut printed);
+            self.member(
+                identifier.trim_start_matches('_'),
+                member,
+                member.id == next_id,
+                &mut printed,
+            );
             next_id = member.id + 1;
         }
         printed
@@ -110,25 +116,37 @@ impl IdlPrinter<'_> {
         &self,
         name: &str,
         identifier: &str,
+        extensibility: Extensibility,
         discriminator: &TypeRef,
         cases: &[Case],
     ) -> PrintedMembers {
         let mut printed = PrintedMembers::default();
-        for (index, case) in cases.iter().enumerate() {
+        let mut next_id = first_case_id(extensibility);
+        for (position, case) in (1..).zip(cases) {
             for label in &case.labels {
                 printed.body += &format!("case {}: ", self.label(name, discriminator, *label));
             }
             if case.is_default {
                 printed.body += "default: ";
             }
-            // The discriminator has the first id.
-            self.member(identifier, &case.member, index as u32 + 1, &mut printed);
+            // Our parser continues from the previous id. Another may count the cases from 1, after
+            // the discriminator. An id is left out only where both arrive at it.
+            let id = case.member.id;
+            let is_id_implied = id == next_id && id == position;
+            self.member(identifier, &case.member, is_id_implied, &mut printed);
+            next_id = id.wrapping_add(1);
         }
         printed
     }
 
-    fn member(&self, owner: &str, member: &Member, implied_id: u32, printed: &mut PrintedMembers) {
-        let annotations = self.member_annotations(member, implied_id);
+    fn member(
+        &self,
+        owner: &str,
+        member: &Member,
+        is_id_implied: bool,
+        printed: &mut PrintedMembers,
+    ) {
+        let annotations = self.member_annotations(member, is_id_implied);
         // The dimensions of an array follow the member's name.
         let (element, dims) = match &member.ty {
             TypeRef::Array { element, dims } => (&**element, dimensions(dims)),
@@ -139,7 +157,7 @@ impl IdlPrinter<'_> {
         printed.body += &format!("  {annotations}{ty} {}{dims};\n", escaped(&member.name));
     }
 
-    fn member_annotations(&self, member: &Member, implied_id: u32) -> String {
+    fn member_annotations(&self, member: &Member, is_id_implied: bool) -> String {
         let mut out = String::new();
         if member.key {
             out += "@key ";
@@ -150,7 +168,7 @@ impl IdlPrinter<'_> {
         if member.must_understand {
             out += "@must_understand ";
         }
-        if member.id != implied_id {
+        if !is_id_implied {
             out += &format!("@id({}) ", member.id);
         }
         if let Some(json) = &member.default
