@@ -307,3 +307,8 @@ fn generated_code_reads_older_and_newer_versions() {
         assert_eq!(read, kinds::Loose { l: 5, ..Default::default() });
     }
 }
+
+#[test]
+fn the_default_case_of_a_union_has_its_annotated_default() {
+    assert_eq!(kinds::OnLong::default(), kinds::OnLong::Rest { discriminator: 0, value: 7 });
+}
