@@ -182,7 +182,7 @@ impl ModuleGenerator<'_> {
 
         let fallback = match union.default_variant() {
             Some(variant) => {
-                let value = self.type_default(&variant.case.member.ty);
+                let value = self.member_default(&variant.case.member);
                 format!("Self::{} {{ discriminator, value: {value} }}", variant.name)
             }
             None => "Self::Unset { discriminator }".to_owned(),
