@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::descriptor::{Definition, TypeDescriptor};
 use crate::error::IdlError;
-use crate::parse::{self, NamedConstant, ParseContext, Parsed, read, ros};
+use crate::parse::{self, NamedConstant, ParseContext, ParsedSource, read, ros};
 
 /// Everything to generate, by scoped name.
 #[derive(Debug, Default)]
@@ -46,7 +46,7 @@ impl CodegenInput {
         parse::collect_descriptor(name, &self.types, &BTreeMap::new(), &self.inexact)
     }
 
-    fn parse(&self, file: &Path, dirs: &[PathBuf]) -> Result<Parsed, IdlError> {
+    fn parse(&self, file: &Path, dirs: &[PathBuf]) -> Result<ParsedSource, IdlError> {
         let text = read(file)?;
         if ros::is_interface_file(file) {
             let interface =
@@ -75,7 +75,7 @@ impl CodegenInput {
         }
     }
 
-    fn add(&mut self, parsed: Parsed, file: &Path) -> Result<(), IdlError> {
+    fn add(&mut self, parsed: ParsedSource, file: &Path) -> Result<(), IdlError> {
         self.inexact.extend(parsed.inexact);
         self.bare_headers.extend(parsed.bare_headers);
         self.derived.extend(parsed.derived);

@@ -9,13 +9,13 @@ use crate::descriptor::{Definition, Primitive, TypeRef};
 use crate::fixed::FixedType;
 
 /// The converted value, or what the type takes instead.
-type Conversion = Result<Constant, Expected>;
+type Conversion = Result<Constant, ExpectedValue>;
 
 /// The words that follow "expected" in the error.
-struct Expected(String);
+struct ExpectedValue(String);
 
 fn expected(description: impl Into<String>) -> Conversion {
-    Err(Expected(description.into()))
+    Err(ExpectedValue(description.into()))
 }
 
 impl Parser<'_> {
@@ -35,7 +35,7 @@ impl Parser<'_> {
         };
         match conversion {
             Ok(value) => Ok(value),
-            Err(Expected(expected)) => {
+            Err(ExpectedValue(expected)) => {
                 self.fail(span, format!("expected {expected}, found {found}"), None)
             }
         }

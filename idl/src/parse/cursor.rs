@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
-use super::Parsed;
+use super::ParsedSource;
 use super::keylist::KeyList;
 use super::lexer::{Token, TokenKind};
 use super::scope::Symbol;
@@ -39,7 +39,7 @@ pub(crate) struct Parser<'a> {
     pub open_types: usize,
     /// Everything that this text has declared so far, by scoped name.
     pub symbols: HashMap<String, Symbol>,
-    pub parsed: Parsed,
+    pub parsed: ParsedSource,
     /// Where types, and their members (`Type::member`), were defined.
     pub definition_spans: BTreeMap<String, Span>,
     /// Whether the current struct or union uses a typedef, or an annotation that its definition
@@ -67,7 +67,7 @@ impl<'a> Parser<'a> {
             scope: Vec::new(),
             open_types: 0,
             symbols: HashMap::new(),
-            parsed: Parsed::default(),
+            parsed: ParsedSource::default(),
             definition_spans: BTreeMap::new(),
             type_is_inexact: false,
             saw_default_nested: false,

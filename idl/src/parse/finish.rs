@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::Parsed;
+use super::ParsedSource;
 use super::cursor::Parser;
 use super::references::{collect_descriptor, referenced_types};
 use super::scope::Symbol;
@@ -13,7 +13,7 @@ use crate::cdr::plan::MAX_DEPTH;
 
 impl Parser<'_> {
     /// Ends parsing. The result is valid only if no problem was reported.
-    pub fn finish(mut self) -> Parsed {
+    pub fn finish(mut self) -> ParsedSource {
         self.check_forward_declarations();
         self.apply_key_lists();
         if self.problems.is_full() {

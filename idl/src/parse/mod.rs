@@ -80,7 +80,7 @@ pub(crate) struct NamedConstant {
 
 /// What a text defines.
 #[derive(Debug, Default)]
-pub(crate) struct Parsed {
+pub(crate) struct ParsedSource {
     /// The definitions by scoped name, such as `plant::Pump`.
     pub types: BTreeMap<String, Definition>,
     /// Types not meant as topics.
@@ -125,7 +125,7 @@ pub(crate) fn idl(
     path: &Path,
     text: SourceText<'_>,
     context: &ParseContext<'_>,
-) -> Result<Parsed, IdlError> {
+) -> Result<ParsedSource, IdlError> {
     let mut sources = source::Sources::default();
     let main = sources.add(path.to_owned(), text);
     let mut problems = source::Problems::default();
@@ -143,5 +143,5 @@ pub(crate) fn idl(
     let parsed = parser.finish();
 
     problems.into_result(&sources)?;
-    Ok(Parsed { files: sources.paths(), ..parsed })
+    Ok(ParsedSource { files: sources.paths(), ..parsed })
 }

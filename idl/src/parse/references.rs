@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Parsed, ros};
+use super::{ParsedSource, ros};
 use crate::descriptor::{Definition, TypeDescriptor, TypeRef};
 
 /// The names of the types that a definition uses directly, its base or discriminator first.
@@ -81,7 +81,7 @@ fn type_name_mut(ty: &mut TypeRef) -> Option<&mut String> {
     }
 }
 
-impl Parsed {
+impl ParsedSource {
     /// See [`resolve_ros_names`].
     pub fn resolve_ros_names(&mut self, is_defined: &dyn Fn(&str) -> bool) {
         for (name, definition) in &mut self.types {

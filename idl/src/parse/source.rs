@@ -75,7 +75,7 @@ impl<'a> Sources<'a> {
         self.0.iter().any(|source| source.path == path)
     }
 
-    fn diagnostic(&self, Problem { span, message, help }: Problem) -> Diagnostic {
+    fn diagnostic(&self, SourceProblem { span, message, help }: SourceProblem) -> Diagnostic {
         let text = self.text(span.file);
         let mut start = (span.start as usize).min(text.len());
         while !text.is_char_boundary(start) {
@@ -102,7 +102,7 @@ impl<'a> Sources<'a> {
 }
 
 #[derive(Debug)]
-struct Problem {
+struct SourceProblem {
     span: Span,
     message: String,
     help: Option<String>,
@@ -110,13 +110,13 @@ struct Problem {
 
 /// The errors found so far.
 #[derive(Debug, Default)]
-pub(crate) struct Problems(Vec<Problem>);
+pub(crate) struct Problems(Vec<SourceProblem>);
 
 impl Problems {
     pub fn add(&mut self, span: Span, message: impl Into<String>, help: Option<String>) {
         // A second error at the same span adds nothing.
         if !self.is_full() && self.0.iter().all(|problem| problem.span != span) {
-            self.0.push(Problem { span, message: message.into(), help });
+            self.0.push(SourceProblem { span, message: message.into(), help });
         }
     }
 

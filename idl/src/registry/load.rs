@@ -12,7 +12,7 @@ use super::files::TypeFiles;
 use super::unusable::drop_repeated_errors;
 use crate::error::IdlError;
 use crate::parse::ros::{self, InterfaceFile, Packages};
-use crate::parse::{self, Parsed, read};
+use crate::parse::{self, ParsedSource, read};
 
 /// The result of loading files.
 #[derive(Debug, Default)]
@@ -101,7 +101,7 @@ impl TypeRegistry {
         top: &Path,
         with_neighbours: bool,
         progress: &mut LoadProgress,
-    ) -> Vec<(PathBuf, Parsed)> {
+    ) -> Vec<(PathBuf, ParsedSource)> {
         let mut packages = Packages::below(top);
         let mut parsed_files = Vec::new();
         // The list grows while it is worked through.
@@ -126,7 +126,7 @@ impl TypeRegistry {
         &self,
         file: &Path,
         interface: &InterfaceFile,
-        parsed: &Parsed,
+        parsed: &ParsedSource,
         queue: &mut Vec<PathBuf>,
     ) {
         for name in parsed.types.values().flat_map(parse::referenced_types) {
@@ -139,7 +139,7 @@ impl TypeRegistry {
         }
     }
 
-    fn add_ros_files(&mut self, files: Vec<(PathBuf, Parsed)>, progress: &mut LoadProgress) {
+    fn add_ros_files(&mut self, files: Vec<(PathBuf, ParsedSource)>, progress: &mut LoadProgress) {
         let new_names: HashSet<String> =
             files.iter().flat_map(|(_, parsed)| parsed.types.keys().cloned()).collect();
         for (path, mut parsed) in files {
@@ -186,7 +186,7 @@ impl TypeRegistry {
         Ok(file)
     }
 
-    fn add_parsed(&mut self, path: PathBuf, parsed: Parsed) -> Result<AddedFile, IdlError> {
+    fn add_parsed(&mut self, path: PathBuf, parsed: ParsedSource) -> Result<AddedFile, IdlError> {
         let type_names = parsed.types.keys().cloned().collect();
         let derived = parsed.derived.clone();
         self.merge(parsed, &path)?;

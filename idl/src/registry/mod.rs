@@ -35,7 +35,7 @@ use crate::descriptor::{Definition, TypeHandle};
 use crate::error::IdlError;
 use crate::fixed::FixedType;
 use crate::parse::ros::{self, InterfaceFile};
-use crate::parse::{self, ParseContext, Parsed, SourceText, read};
+use crate::parse::{self, ParseContext, ParsedSource, SourceText, read};
 
 /// A set of types that may refer to each other.
 #[derive(Clone, Debug, Default)]
@@ -187,7 +187,7 @@ impl TypeRegistry {
         path: &Path,
         interface: &InterfaceFile,
         text: SourceText<'_>,
-    ) -> Result<Parsed, IdlError> {
+    ) -> Result<ParsedSource, IdlError> {
         if !ros::is_interface_file(path) {
             let context = ParseContext { include_dirs: &self.include_dirs, known: &self.types };
             return parse::idl(path, text, &context);
@@ -199,7 +199,7 @@ impl TypeRegistry {
     }
 
     /// Takes all new definitions in, or none of them. [`Self::build_handles`] makes them usable.
-    fn merge(&mut self, mut parsed: Parsed, file: &Path) -> Result<(), IdlError> {
+    fn merge(&mut self, mut parsed: ParsedSource, file: &Path) -> Result<(), IdlError> {
         // Only this step can fail, and it leaves the registry as it is.
         let replaces_any = self.reconcile(&mut parsed, file)?;
 
@@ -226,7 +226,7 @@ impl TypeRegistry {
 
     /// Checks the new definitions that differ from known ones, and returns whether there are any. A
     /// difference is allowed in a replaceable type, and in keys from pragmas, which are merged.
-    fn reconcile(&self, parsed: &mut Parsed, file: &Path) -> Result<bool, IdlError> {
+    fn reconcile(&self, parsed: &mut ParsedSource, file: &Path) -> Result<bool, IdlError> {
         let mut replaces_any = false;
         for (name, definition) in &mut parsed.types {
             let Some(known) = self.types.get(name) else { continue };

@@ -29,7 +29,7 @@ const MAX_UNIT_CHARS: usize = 12;
 /// A line with one of these holds names, even if the others look like units: `time,a,v`.
 const TIME_NAMES: [&str; 4] = ["time", "date", "timestamp", "datetime"];
 
-pub(super) struct Header<'l> {
+pub(super) struct TableHeader<'l> {
     pub names: &'l SplitLine,
     pub units: Option<&'l SplitLine>,
 }
@@ -41,27 +41,27 @@ pub(super) fn find<'l>(
     comments: &'l [SplitLine],
     width: usize,
     first_row_cells: usize,
-) -> Option<Header<'l>> {
+) -> Option<TableHeader<'l>> {
     let ordinary = ordinary_header(above, width);
     let ordinary_names = ordinary.as_ref().map(|header| header.names);
     let Some(names) = commented_names(comments, ordinary_names, width, first_row_cells) else {
         return ordinary;
     };
     let next_line = comments.iter().chain(above).find(|line| line.number == names.number + 1);
-    Some(Header { names, units: next_line.filter(|line| holds_units(line)) })
+    Some(TableHeader { names, units: next_line.filter(|line| holds_units(line)) })
 }
 
 /// The first full line with units below it, or else the last full line with words.
-fn ordinary_header(above: &[SplitLine], width: usize) -> Option<Header<'_>> {
+fn ordinary_header(above: &[SplitLine], width: usize) -> Option<TableHeader<'_>> {
     for (names, units) in above.iter().zip(above.iter().skip(1)) {
         if holds_units(units) && names.fills_most_of(width) {
-            return Some(Header { names, units: Some(units) });
+            return Some(TableHeader { names, units: Some(units) });
         }
     }
     let names = above
         .iter()
         .rfind(|line| line.fills_most_of(width) && line.count(Appearance::Words) > 0)?;
-    Some(Header { names, units: None })
+    Some(TableHeader { names, units: None })
 }
 
 /// The comment that holds the names, unless the `ordinary` line is a better header.

@@ -10,12 +10,12 @@ const DAY: u16 = 24 * HOUR;
 
 /// The two halves of `08:00-09:00`, in minutes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Interval {
+struct ClockInterval {
     start: u16,
     end: u16,
 }
 
-impl Interval {
+impl ClockInterval {
     /// Reads the end of a row's time. A time with seconds or behind ISO 8601's `T` is no interval.
     fn parse(text: &str) -> Option<Self> {
         let (start, end) = text.rsplit(' ').next()?.split_once('-')?;
@@ -56,7 +56,7 @@ fn minutes(clock: &str) -> Option<u16> {
 
 /// A row's time without the end of its interval, if it has one.
 pub(super) fn start(text: &str) -> Option<&str> {
-    Interval::parse(text)?;
+    ClockInterval::parse(text)?;
     text.rsplit_once('-').map(|(start, _)| start)
 }
 
@@ -68,7 +68,7 @@ pub(crate) fn settle(
     notes: &mut Vec<String>,
 ) -> TimeColumns {
     let texts = columns.texts(layout);
-    let Some(example) = texts.iter().find(|text| Interval::parse(text).is_some()) else {
+    let Some(example) = texts.iter().find(|text| ClockInterval::parse(text).is_some()) else {
         return columns;
     };
     // A `+` can only be an offset, and then so is a `-`.
@@ -76,7 +76,7 @@ pub(crate) fn settle(
         return columns;
     }
 
-    let mut distinct: Vec<_> = texts.iter().filter_map(|text| Interval::parse(text)).collect();
+    let mut distinct: Vec<_> = texts.iter().filter_map(|text| ClockInterval::parse(text)).collect();
     distinct.sort_unstable();
     distinct.dedup();
     if cannot_be_offsets(&distinct) {
@@ -102,7 +102,7 @@ pub(crate) fn settle(
 }
 
 /// Whether sorted, distinct intervals cannot be times with offsets.
-fn cannot_be_offsets(intervals: &[Interval]) -> bool {
+fn cannot_be_offsets(intervals: &[ClockInterval]) -> bool {
     // One mistyped offset among many must not turn the others into intervals.
     let without_zone = intervals.iter().filter(|interval| !interval.may_have_offset()).count();
     if without_zone * 4 >= intervals.len() {

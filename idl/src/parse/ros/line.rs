@@ -23,7 +23,7 @@ const BUILT_IN_TYPES: &[&str] = &[
 
 /// One section between `---` lines.
 #[derive(Debug, Default)]
-pub(super) struct Section {
+pub(super) struct InterfaceSection {
     pub members: Vec<Member>,
     pub constants: Vec<NamedConstant>,
 }
@@ -52,7 +52,7 @@ impl LineParser<'_> {
     }
 
     /// Adds what a line declares to `section`.
-    pub fn parse_line(&mut self, line: &str, section: &mut Section) {
+    pub fn parse_line(&mut self, line: &str, section: &mut InterfaceSection) {
         let code = strip_comment(line).trim();
         if code.is_empty() || code == "---" {
             return;

@@ -18,12 +18,12 @@ pub(crate) use package::Packages;
 
 use std::path::Path;
 
-use super::Parsed;
+use super::ParsedSource;
 use super::read::SourceText;
 use super::source::{Problems, Sources, Span};
 use crate::descriptor::{Definition, Member, Primitive, TypeRef};
 use crate::error::IdlError;
-use line::{LineParser, Section};
+use line::{InterfaceSection, LineParser};
 
 /// The only member that ROS 2 gives a message without fields.
 pub(crate) const EMPTY_MESSAGE_MEMBER: &str = "structure_needs_at_least_one_member";
@@ -57,7 +57,7 @@ pub(crate) fn parse(
     path: &Path,
     interface: &InterfaceFile,
     text: SourceText<'_>,
-) -> Result<Parsed, IdlError> {
+) -> Result<ParsedSource, IdlError> {
     let mut sources = Sources::default();
     let file = sources.add(path.to_owned(), text.clone());
     let mut problems = Problems::default();
@@ -70,7 +70,7 @@ pub(crate) fn parse(
     let bare_header = parser.bare_header;
     problems.into_result(&sources)?;
 
-    let mut parsed = Parsed { files: vec![path.to_owned()], ..Parsed::default() };
+    let mut parsed = ParsedSource { files: vec![path.to_owned()], ..ParsedSource::default() };
     for (suffix, section) in format.suffixes.iter().zip(sections) {
         add_section(&mut parsed, interface, suffix, section);
     }
@@ -85,11 +85,11 @@ pub(crate) fn parse(
     Ok(parsed)
 }
 
-fn parse_sections(parser: &mut LineParser<'_>, format: &FileFormat) -> Vec<Section> {
+fn parse_sections(parser: &mut LineParser<'_>, format: &FileFormat) -> Vec<InterfaceSection> {
     let text = &*parser.text.text;
     let expected_count = format.suffixes.len();
     let mut sections = Vec::new();
-    let mut current = Section::default();
+    let mut current = InterfaceSection::default();
     for line in text.split('\n') {
         let is_separator = expected_count > 1 && line.trim_end() == "---";
         if !is_separator {
@@ -114,7 +114,12 @@ fn parse_sections(parser: &mut LineParser<'_>, format: &FileFormat) -> Vec<Secti
 }
 
 /// Adds a section's struct, and its constants in a module beside it.
-fn add_section(parsed: &mut Parsed, interface: &InterfaceFile, suffix: &str, section: Section) {
+fn add_section(
+    parsed: &mut ParsedSource,
+    interface: &InterfaceFile,
+    suffix: &str,
+    section: InterfaceSection,
+) {
     let name = interface.wire_name(suffix);
     let module = format!("{}_Constants", name.trim_end_matches('_'));
     for mut constant in section.constants {
@@ -131,7 +136,7 @@ fn add_section(parsed: &mut Parsed, interface: &InterfaceFile, suffix: &str, sec
 }
 
 /// Adds a type that is derived from others, and has no file.
-fn add_derived(parsed: &mut Parsed, name: String, members: Vec<(&str, TypeRef)>) {
+fn add_derived(parsed: &mut ParsedSource, name: String, members: Vec<(&str, TypeRef)>) {
     let members = members.into_iter().enumerate();
     let members = members.map(|(id, (name, ty))| Member::new(id, name, ty)).collect();
     parsed.types.insert(name.clone(), Definition::structure(members));
@@ -140,7 +145,7 @@ fn add_derived(parsed: &mut Parsed, name: String, members: Vec<(&str, TypeRef)>)
 
 /// Adds the type that is published about each call of a service where introspection is on.
 /// `service` is the suffix of one of an action's services, or else empty.
-fn add_service_event(parsed: &mut Parsed, interface: &InterfaceFile, service: &str) {
+fn add_service_event(parsed: &mut ParsedSource, interface: &InterfaceFile, service: &str) {
     let at_most_one = |suffix: &str| TypeRef::Sequence {
         element: Box::new(TypeRef::Named(interface.wire_name(&format!("{service}{suffix}")))),
         bound: Some(1),
@@ -155,7 +160,7 @@ fn add_service_event(parsed: &mut Parsed, interface: &InterfaceFile, service: &s
 }
 
 /// Adds the two services and the feedback message by which an action is sent.
-fn add_action_types(parsed: &mut Parsed, interface: &InterfaceFile) {
+fn add_action_types(parsed: &mut ParsedSource, interface: &InterfaceFile) {
     let goal_id = || TypeRef::Named(wire_name("unique_identifier_msgs", "msg", "UUID"));
     let section_type = |suffix: &str| TypeRef::Named(interface.wire_name(suffix));
     let time = TypeRef::Named(wire_name("builtin_interfaces", "msg", "Time"));
