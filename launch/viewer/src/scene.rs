@@ -195,6 +195,12 @@ mod tests {
     }
 
     #[test]
+    fn a_point_that_only_begins_like_its_site_keeps_its_name() {
+        assert_eq!(topic_path("plant", "plant2/pump1", "state"), "/plant/plant2/pump1/state");
+        assert_eq!(topic_path("pump", "pump1", "state"), "/pump/pump1/state");
+    }
+
+    #[test]
     fn the_layout_is_sent_once_per_change() {
         let mut scene = Scene::default();
         let plots = |fields: &[&str]| {
