@@ -177,10 +177,13 @@ pub fn field_path(site: &str, point: &str, topic: &str, field: &str) -> String {
     format!("{}/{field}", topic_path(site, point, topic))
 }
 
-/// Returns `/site/point/topic`. The point may have slashes of its own, and if it begins with the
-/// site, that is not repeated.
+/// Returns `/site/point/topic`. The point may have slashes of its own, and if its first part is
+/// the site, that is not repeated.
 pub fn topic_path(site: &str, point: &str, topic: &str) -> String {
-    let point = point.strip_prefix(site).unwrap_or(point);
+    let point = match point.strip_prefix(site) {
+        Some(rest) if rest.is_empty() || rest.starts_with('/') => rest,
+        _ => point,
+    };
     format!("/{site}/{}/{}", point.trim_matches('/'), topic.trim_matches('/'))
 }
 
