@@ -236,3 +236,18 @@ impl Abilities {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_niceness_below_the_limit_is_reported_although_all_classes_get_theirs() {
+        let host = Abilities { least_nice: -10, ..Abilities::default() };
+        assert_eq!(host.lacks(&Demand { nice: -10, ..Demand::default() }), []);
+
+        let findings = host.lacks(&Demand { nice: -11, ..Demand::default() });
+        assert_eq!(findings.len(), 1);
+        assert!(findings[0].found.starts_with("`nice`: no nice below -10"), "{findings:?}");
+    }
+}
