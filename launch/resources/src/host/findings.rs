@@ -93,7 +93,7 @@ impl Abilities {
     pub fn finding(&self, means: Means) -> Finding {
         match means {
             Means::Realtime => self.realtime_finding(),
-            Means::Nice => self.nice_finding(),
+            Means::Nice => self.nice_finding(self.nice + class_nice_offset(Class::Control)),
             Means::Shares => self.cpu_groups_finding(),
             Means::Limits => self.memory_groups_finding(),
             Means::Locks if self.locks => Finding::available("any amount"),
@@ -124,13 +124,14 @@ impl Abilities {
         Finding::lacking(format!("SCHED_FIFO is not allowed{fallback}"), REALTIME_REMEDY)
     }
 
-    fn nice_finding(&self) -> Finding {
+    fn nice_finding(&self, needed: i32) -> Finding {
         let least = self.least_nice;
-        let needed = (self.nice + class_nice_offset(Class::Control)).max(MIN_NICE);
-        if least <= needed {
+        if least <= needed.max(MIN_NICE) {
             return Finding::available(format!("nice down to {least}"));
         }
-        let found = format!("no nice below {least}: priorities can be lowered, but not raised");
+        let extent =
+            if least < self.nice { "raised only that far" } else { "lowered, but not raised" };
+        let found = format!("no nice below {least}: priorities can be {extent}");
         Finding::lacking(found, NICE_REMEDY)
     }
 
@@ -183,8 +184,8 @@ impl Abilities {
             if matches!(class, Some(Class::Control | Class::Record)) && !self.cpu_groups.work() {
                 findings.push(self.finding(Means::Nice).for_key("class"));
             }
-        } else if i32::from(demand.nice) < self.least_nice {
-            findings.push(self.finding(Means::Nice).for_key("nice"));
+        } else {
+            findings.push(self.nice_finding(demand.nice.into()).for_key("nice"));
         }
 
         if cpu.is_some() {
