@@ -211,6 +211,13 @@ mod tests {
     }
 
     #[test]
+    fn its_options_are_quoted_for_a_shell() {
+        let sending = Sending { token_file: Some("my token".into()), ..Sending::default() };
+        let upstream = Upstream { server: "http://[::1]:8080".into(), sending };
+        assert_eq!(upstream.words(), "--server 'http://[::1]:8080' --token-file 'my token'");
+    }
+
+    #[test]
     fn the_note_reports_the_backlog_and_its_cause() {
         let upstream = Upstream { server: "http://plant".into(), ..Upstream::default() };
         let away = tidewire_client::Outage { since: 0, why: "it answers 503".into() };
