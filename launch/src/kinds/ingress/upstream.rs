@@ -122,14 +122,15 @@ impl Upstream {
         usize::try_from(max_bytes).unwrap_or(usize::MAX)
     }
 
-    /// The options of a command line that sends to the same server.
+    /// The options of a command line that sends a buffer to the same server. They need no `--db`,
+    /// since a buffer stores the database of its lines.
     pub fn words(&self) -> String {
         let files =
             [("--token-file", &self.sending.token_file), ("--ca-file", &self.sending.ca_file)];
-        let mut words = format!("--server {}", self.server);
+        let mut words = format!("--server {}", output::shell_word(&self.server));
         for (option, file) in files {
             if let Some(file) = file {
-                words += &format!(" {option} {}", file.display());
+                words += &format!(" {option} {}", output::shell_word(&file.to_string_lossy()));
             }
         }
         words

@@ -106,9 +106,10 @@ fn report(counts: LineCounts, upstream: &Upstream, json: bool) -> anyhow::Result
     if waiting > 0
         && let Some(dir) = &upstream.sending.buffer
     {
-        let dir = dir.display();
+        let dir = dir.to_string_lossy();
         return Err(anyhow!("{} wait in {dir}", output::number(waiting, "line"))).remedy(format!(
-            "send them later: tidewire write /dev/null --buffer {dir} {}",
+            "send them later: tidewire write /dev/null --buffer {} {}",
+            output::shell_word(&dir),
             upstream.words()
         ));
     }
