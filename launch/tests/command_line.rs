@@ -220,6 +220,20 @@ fn vendor_settings_of_a_profile_are_reported_once() {
 }
 
 #[test]
+fn qos_check_reads_either_profile_from_standard_input() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("mixer.xml");
+    let profiles =
+        r#"<dds><qos_library name="Mixer"><qos_profile name="Torque"/></qos_library></dds>"#;
+    std::fs::write(&path, profiles).unwrap();
+    let named = path.to_str().unwrap();
+    for [writer, reader] in [["-", named], [named, "-"]] {
+        let input = std::fs::File::open(&path).unwrap();
+        exits_with(0, &command(&["qos", "check", writer, reader]).stdin(input).output().unwrap());
+    }
+}
+
+#[test]
 fn qos_check_reports_by_exit_code_and_json() {
     let same = tidewire(&["qos", "check", "Telemetry", "Telemetry", "--json"]);
     assert_eq!(same.status.code(), Some(0), "{}", text(&same.stderr));
