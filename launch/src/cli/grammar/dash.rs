@@ -62,7 +62,7 @@ fn meaning_for_text(command: &str, arg: &Arg) -> Option<DashMeaning> {
     let value_name = arg.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
     match (command, arg.get_id().as_str()) {
         ("query", "sql" | "influxql") | ("topic pub", "value") => Some(DashMeaning::Stream),
-        ("qos check", "writer" | "reader") | (_, "qos") => Some(DashMeaning::Input),
+        ("qos check", "offered" | "requested") | (_, "qos") => Some(DashMeaning::Input),
         _ if value_name.starts_with("PLACE") || value_name.ends_with("DIR") => {
             Some(REFUSED_AS_FOLDER)
         }
