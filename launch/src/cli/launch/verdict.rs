@@ -65,3 +65,47 @@ fn list_problems(outcome: &Outcome) -> Vec<String> {
     }
     problems
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tidewire_resources::report::Report;
+
+    use super::*;
+    use crate::up::outcome::Gap;
+    use crate::up::summary::{Score, Summary, TopicCounts};
+
+    /// A run in which the recorder of `plant2` was down, and a sample of `site` is missing.
+    fn run_with_loss_at(site: &str) -> Outcome {
+        let counts = TopicCounts { site: site.into(), written: 1, ..TopicCounts::default() };
+        let gap =
+            Gap { node: "plant2/recorder".into(), down: Duration::ZERO, missing: 0, again: 0 };
+        Outcome {
+            summary: Summary {
+                topics: vec![counts],
+                anomalies: Score::default(),
+                bytes_per_sample: 0.0,
+                samples_per_s: 0.0,
+            },
+            gaps: vec![gap],
+            failures: Vec::new(),
+            problems: Vec::new(),
+            recordings: Vec::new(),
+            served: Vec::new(),
+            warnings: Vec::new(),
+            why_empty: Vec::new(),
+            nodes: Vec::new(),
+            changes: 0,
+            latencies: Report::default(),
+            dashboards: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn a_gap_excuses_a_loss_only_at_its_own_site() {
+        assert!(is_success(&run_with_loss_at("plant2"), true));
+        assert!(!is_success(&run_with_loss_at("plant"), true));
+        assert!(!is_success(&run_with_loss_at(""), true));
+    }
+}
