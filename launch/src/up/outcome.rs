@@ -54,6 +54,7 @@ pub struct NodeLocation {
 /// What the restarts of a recorder have cost.
 pub struct Gap {
     pub node: String,
+    pub site: String,
     /// The recorder's total downtime.
     pub down: Duration,
     /// Samples written at its site that it did not record.
@@ -212,8 +213,13 @@ fn gaps(supervisor: &Supervisor, summary: &Summary) -> Vec<Gap> {
         if node.plan.phase != StopPhase::Recorder || node.restarts == 0 {
             continue;
         }
-        let mut gap =
-            Gap { node: node.plan.name.clone(), down: node.downtime, missing: 0, again: 0 };
+        let mut gap = Gap {
+            node: node.plan.name.clone(),
+            site: node.plan.site.clone(),
+            down: node.downtime,
+            missing: 0,
+            again: 0,
+        };
         for counts in summary.topics.iter().filter(|counts| counts.site == node.plan.site) {
             gap.missing += counts.written.saturating_sub(counts.recorded);
             gap.again += counts.recorded.saturating_sub(counts.written);

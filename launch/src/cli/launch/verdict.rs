@@ -15,7 +15,7 @@ const MAX_NAMED_NODES: usize = 3;
 pub fn is_success(outcome: &Outcome, allow_gaps: bool) -> bool {
     let counts_match = outcome.mismatched().all(|counts| {
         // A gap explains a shortfall at its site, nothing else.
-        let has_gap = outcome.gaps.iter().any(|gap| gap.node.starts_with(counts.site.as_str()));
+        let has_gap = outcome.gaps.iter().any(|gap| gap.site == counts.site);
         allow_gaps && has_gap && counts.is_found()
     });
     let have_recovered = outcome.failures.iter().all(|failure| failure.restarted || failure.forced);
@@ -79,8 +79,13 @@ mod tests {
     /// A run in which the recorder of `plant2` was down, and a sample of `site` is missing.
     fn run_with_loss_at(site: &str) -> Outcome {
         let counts = TopicCounts { site: site.into(), written: 1, ..TopicCounts::default() };
-        let gap =
-            Gap { node: "plant2/recorder".into(), down: Duration::ZERO, missing: 0, again: 0 };
+        let gap = Gap {
+            node: "plant2/recorder".into(),
+            site: "plant2".into(),
+            down: Duration::ZERO,
+            missing: 0,
+            again: 0,
+        };
         Outcome {
             summary: Summary {
                 topics: vec![counts],
