@@ -137,3 +137,17 @@ nodes:
     let summary = run_to_end(&mut on_file(dir.path(), "up", "nodes: {a: {run: echo}}"));
     assert!(summary.contains("no node of `kind: record`"), "{summary}");
 }
+
+#[test]
+fn a_line_of_an_earlier_process_does_not_make_a_program_ready() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |script: &str, timeout: &str| {
+        let ready = format!("{{log: listening, timeout: {timeout}}}");
+        let yaml = format!("nodes:\n  a: {{run: [sh, -c, '{script}'], ready: {ready}}}\n");
+        on_file(dir.path(), "up", &yaml).args(["-o", "run", "--for", "10ms"]).output().unwrap()
+    };
+    exits_with(0, &run("echo listening; exec sleep 60", "30s"));
+
+    let error = exits_with(1, &run("exec sleep 60", "100ms"));
+    assert!(error.contains("node `a` failed to start"), "{error}");
+}
