@@ -180,8 +180,8 @@ impl Supervisor {
                 // The pattern was checked when the file was read. One that we cannot judge must not
                 // hang the start.
                 let Ok(pattern) = regex::Regex::new(pattern) else { return true };
-                let Ok(log) = std::fs::read(self.log(&node.plan.name)) else { return false };
-                pattern.is_match(&String::from_utf8_lossy(&log))
+                logs::read_from(&self.log(&node.plan.name), node.log_start)
+                    .is_ok_and(|output| pattern.is_match(&output))
             }
             // Such a node says so itself, in a message.
             ReadyWhen::Signal => false,
@@ -255,6 +255,7 @@ impl Supervisor {
     }
 
     fn start(&mut self, index: usize, host: usize) {
+        let log = self.log(&self.nodes[index].plan.name);
         let node = &mut self.nodes[index];
         if let Some(previous) = node.host
             && previous != host
@@ -267,7 +268,7 @@ impl Supervisor {
                 "moves"
             );
         }
-        node.mark_starting(host);
+        node.mark_starting(host, &log);
 
         match self.start_request(index, host) {
             Ok(start) => self.hosts[host].request(Request::Start(Box::new(start))),

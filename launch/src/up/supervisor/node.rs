@@ -86,6 +86,8 @@ pub struct SupervisedNode {
     pub(super) refused_by: Vec<usize>,
     /// When its host reported the start of its process.
     pub(super) started: Option<Instant>,
+    /// The offset in its log at which the output of the current process begins.
+    pub(super) log_start: u64,
     pub(super) stop_requested: Instant,
     /// When its last report arrived.
     pub(super) reported: Instant,
@@ -112,6 +114,7 @@ impl SupervisedNode {
             errors_in_a_row: 0,
             refused_by: Vec::new(),
             started: None,
+            log_start: 0,
             stop_requested: Instant::now(),
             reported: Instant::now(),
             restarts_in_a_row: 0,
@@ -226,11 +229,12 @@ impl SupervisedNode {
         Detector { lag_s, lost: self.report.details["lost"].as_u64().unwrap_or(0) }
     }
 
-    pub(super) fn mark_starting(&mut self, host: usize) {
+    pub(super) fn mark_starting(&mut self, host: usize, log: &Path) {
         self.state = NodeState::Starting;
         self.host = Some(host);
         self.has_process = true;
         self.started = None;
+        self.log_start = log.metadata().map_or(0, |metadata| metadata.len());
     }
 
     pub(super) fn mark_ready(&mut self) {
