@@ -10,7 +10,7 @@ fn main() {
 }
 
 fn checked_out_commit() -> Option<String> {
-    // An unpacked source archive may lie within somebody else's repository.
+    // An unpacked source archive may lie within the repository of another project.
     if !Path::new("../.git").exists() {
         return None;
     }

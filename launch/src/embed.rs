@@ -102,6 +102,6 @@ pub fn recording_of(
     path: &Path,
     progress: impl FnMut(&str) + Send + 'static,
 ) -> anyhow::Result<(PathBuf, Vec<String>)> {
-    cli::recording::import_cache::kept(path, &mut Progress::to(progress))
+    cli::recording::import_cache::resolve(path, &mut Progress::to(progress))
         .map(|kept| (kept.folder, kept.notes))
 }

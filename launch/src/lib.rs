@@ -10,7 +10,7 @@
 //! |---|---|---|
 //! | `cli` | arguments and printing | `cli::Command` |
 //! | `up` | planning and supervision of a launch file's nodes | `up::supervisor` |
-//! | `kinds` | what each built-in node does, and its parameters | `kinds::kind::Kind` |
+//! | `kinds` | what each built-in node does, and its parameters | `kinds::kind::NodeKind` |
 //! | `base` | output, errors, bus options, `NodeSpec`, `Report` | |
 
 mod base;

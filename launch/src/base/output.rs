@@ -22,7 +22,7 @@ pub const DEFAULT_COLUMNS: usize = 80;
 
 /// Who reads the output of this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reader {
+pub enum Audience {
     Person,
     /// A program, with `--json`: standard output is not wrapped.
     Json,
@@ -30,15 +30,15 @@ pub enum Reader {
     Launcher,
 }
 
-static READER: OnceLock<Reader> = OnceLock::new();
+static AUDIENCE: OnceLock<Audience> = OnceLock::new();
 
 /// Declares who reads the output. Only the first call counts.
-pub fn set_reader(reader: Reader) {
-    READER.get_or_init(|| reader);
+pub fn set_audience(audience: Audience) {
+    AUDIENCE.get_or_init(|| audience);
 }
 
-pub fn reader() -> Reader {
-    READER.get().copied().unwrap_or(Reader::Person)
+pub fn audience() -> Audience {
+    AUDIENCE.get().copied().unwrap_or(Audience::Person)
 }
 
 /// The width of standard output.
@@ -63,7 +63,7 @@ pub fn columns_of(stream: impl AsFd) -> usize {
 /// or the launcher.
 fn is_logged() -> bool {
     let kind = rustix::fs::fstat(io::stderr()).map(|stat| FileType::from_raw_mode(stat.st_mode));
-    reader() == Reader::Launcher || matches!(kind, Ok(FileType::RegularFile | FileType::Socket))
+    audience() == Audience::Launcher || matches!(kind, Ok(FileType::RegularFile | FileType::Socket))
 }
 
 /// Whether standard output is a terminal that wants colours (<https://no-color.org>).
@@ -146,9 +146,9 @@ pub fn print(text: &str) {
 
 /// Prints a line to standard output, [wrapped](wrap) unless a program reads it. See [`print`].
 pub fn say(line: &str) {
-    match reader() {
-        Reader::Person => print(&prose(line)),
-        Reader::Json | Reader::Launcher => print(&format!("{line}\n")),
+    match audience() {
+        Audience::Person => print(&prose(line)),
+        Audience::Json | Audience::Launcher => print(&format!("{line}\n")),
     }
 }
 

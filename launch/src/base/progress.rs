@@ -4,7 +4,7 @@
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use super::output::{self, Reader, plain};
+use super::output::{self, Audience, plain};
 use super::wrap::shorten;
 
 // How often a progress line is updated, by where it goes.
@@ -53,7 +53,7 @@ impl Activity {
     }
 
     fn say(&self, state: &str) {
-        if output::reader() == Reader::Person {
+        if output::audience() == Audience::Person {
             output::note(&format!("{state}: {self}"));
         }
     }

@@ -12,7 +12,7 @@ use super::error::Usage;
 /// The options `--from` and `--to`, in ns since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 #[group(skip)]
-pub struct Range {
+pub struct TimeRange {
     /// Begin at this time: 2026-11-22T10:00:00Z, 2026-11-22, or 10m for 10 minutes ago
     #[arg(long, value_name = "TIME", value_parser = instant)]
     pub from: Option<i64>,
@@ -21,7 +21,7 @@ pub struct Range {
     pub to: Option<i64>,
 }
 
-impl Range {
+impl TimeRange {
     /// The inclusive start and the exclusive end.
     pub fn times(self) -> Result<(Option<i64>, Option<i64>), Usage> {
         if let Some(from) = self.from

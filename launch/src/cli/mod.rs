@@ -34,7 +34,7 @@ use self::recording::{
 };
 use self::server::{cluster, rules, serve, token, write};
 use self::tools::{bench, completion, doctor, man};
-use crate::base::output::{self, Reader};
+use crate::base::output::{self, Audience};
 
 /// DDS middleware and time-series database for robots, plants and trading gateways: publish, record, query, replay and view telemetry, and
 /// detect anomalies in it.
@@ -217,14 +217,14 @@ impl Cli {
     /// Runs the command. `benches` is `None` in a program that is built without the benchmarks.
     pub fn run(self, benches: Option<bench::Benches>) -> anyhow::Result<()> {
         let json = self.json;
-        let reader = if self.command.is_launched() {
-            Reader::Launcher
+        let audience = if self.command.is_launched() {
+            Audience::Launcher
         } else if json {
-            Reader::Json
+            Audience::Json
         } else {
-            Reader::Person
+            Audience::Person
         };
-        output::set_reader(reader);
+        output::set_audience(audience);
         if self.command.exit_code_is_result() {
             output::set_exit_code_is_result();
         }

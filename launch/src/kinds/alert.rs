@@ -12,12 +12,12 @@ use tidewire_alert::{Alert, AlertStats, Options, Rules, RulesError, Status};
 use tidewire_graph::{Problem, TopicHint};
 
 use super::kind::{
-    Kind, KindHooks, LaunchContext, ParamMap, Placement, ResourceProfile, StopPhase,
+    KindHooks, LaunchContext, NodeKind, ParamMap, Placement, ResourceProfile, StopPhase,
 };
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "alert",
     summary: "Evaluates alert rules over a recording and anomalies",
     command: Some("alert"),

@@ -6,12 +6,12 @@
 use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::arm;
 
-use super::kind::{Kind, Placement, ResourceProfile, StopPhase, UrgentThread};
+use super::kind::{NodeKind, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
 use super::shared::simulator::{self, Simulator};
 use crate::base::{Counts, NodeSpec, Stop};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "arm",
     summary: "Simulates a six-joint robot arm: IMU 200 Hz, joint states 100 Hz",
     command: Some("sim arm"),

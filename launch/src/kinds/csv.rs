@@ -10,12 +10,14 @@ use serde_json::Value;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::csv;
 
-use super::kind::{Kind, KindHooks, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread};
+use super::kind::{
+    KindHooks, NodeKind, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread,
+};
 use super::params::{self, Declared};
 use super::shared::simulator;
 use crate::base::{Counts, NodeSpec, Stop, bus};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "csv",
     summary: "Publishes a CSV file, one sample per row",
     command: Some("sim csv"),

@@ -21,12 +21,12 @@ use tidewire_idl::nearest;
 use tidewire_qos::names::ros_topic;
 
 use super::kind::{
-    Kind, KindHooks, LaunchContext, NodeRole, ParamMap, Placement, ResourceProfile, StopPhase,
+    KindHooks, LaunchContext, NodeKind, NodeRole, ParamMap, Placement, ResourceProfile, StopPhase,
 };
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Remedy, Report, Stop, TopicReport, bus, output};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "detect",
     summary: "Detects anomalies on live topics; needs `models` or `topics`",
     command: Some("detect"),

@@ -15,11 +15,11 @@ use tidewire_graph::TopicHint;
 use tidewire_models::bolt::Bolt;
 use tidewire_types::event::Forecast;
 
-use super::kind::{Kind, KindHooks, Placement, ResourceProfile, StopPhase};
+use super::kind::{KindHooks, NodeKind, Placement, ResourceProfile, StopPhase};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "forecast",
     summary: "Forecasts live topics",
     command: Some("forecast"),

@@ -6,12 +6,12 @@
 use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::gateway;
 
-use super::kind::{Kind, Placement, ResourceProfile, StopPhase, UrgentThread};
+use super::kind::{NodeKind, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
 use super::shared::simulator::{self, Simulator};
 use crate::base::{Counts, NodeSpec, Stop};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "gateway",
     summary: "Simulates a trading gateway: quotes and trades of 20 symbols",
     command: Some("sim gateway"),

@@ -1,4 +1,4 @@
-//! [`Kind`]: everything that the launcher and the command line know about a built-in kind of node.
+//! [`NodeKind`]: everything that the launcher and the command line know about a built-in kind of node.
 //!
 //! Each kind's module has one static value of it. A "key" is a parameter as a launch file writes
 //! it, under a node's `params`.
@@ -16,7 +16,7 @@ pub type ParamMap = Map<String, Value>;
 
 /// A built-in kind of node.
 #[derive(Debug)]
-pub struct Kind {
+pub struct NodeKind {
     /// The value of `kind:` in a launch file.
     pub name: &'static str,
     pub summary: &'static str,
@@ -42,7 +42,7 @@ pub struct Kind {
     pub hooks: KindHooks,
 }
 
-impl Kind {
+impl NodeKind {
     /// All keys that a launch file may give such a node.
     pub fn keys(&self) -> Vec<ParamKey> {
         let mut keys = (self.params)();
@@ -171,7 +171,7 @@ pub struct KindHooks {
     pub defaults: fn(&LaunchContext, &mut ParamMap),
     /// Validates the files that the parameters name.
     pub check_files: fn(&LaunchContext, &ParamMap) -> Vec<Problem>,
-    /// Names the topics that [`Kind::remapped_topics`] cannot derive from [`Kind::writes`].
+    /// Names the topics that [`NodeKind::remapped_topics`] cannot derive from [`NodeKind::writes`].
     pub remapped_topics: fn(&ParamMap) -> Vec<String>,
     /// Replaces the node's process with the interpreter that runs it.
     pub exec: Option<fn(&NodeSpec) -> anyhow::Result<()>>,

@@ -1,6 +1,6 @@
 //! The built-in kinds of nodes. The same code runs under `tidewire up` and as a subcommand.
 //!
-//! To add a kind, write a file with a [`params::declare!`](params) struct and a [`Kind`] value
+//! To add a kind, write a file with a [`params::declare!`](params) struct and a [`NodeKind`] value
 //! called `KIND`, and list it below. Then run the crate's tests with `TIDEWIRE_BLESS=1` to
 //! regenerate the reference page and the JSON Schema.
 
@@ -31,12 +31,12 @@ use std::sync::LazyLock;
 use anyhow::Context;
 use tidewire_graph::{Command, KindSchema, Node};
 
-use self::kind::{Kind, ParamMap};
+use self::kind::{NodeKind, ParamMap};
 use self::params::InvalidParams;
 use crate::base::{Counts, NodeSpec, Remedy, Stop, Usage};
 
 /// All kinds, in the order of the reference page.
-pub static ALL: &[&Kind] = &[
+pub static ALL: &[&NodeKind] = &[
     &pump::KIND,
     &arm::KIND,
     &gateway::KIND,
@@ -58,7 +58,7 @@ pub static ALL: &[&Kind] = &[
 pub static SCHEMAS: LazyLock<Vec<KindSchema>> =
     LazyLock::new(|| ALL.iter().map(|kind| kind.schema()).collect());
 
-pub fn find(name: &str) -> Option<&'static Kind> {
+pub fn find(name: &str) -> Option<&'static NodeKind> {
     ALL.iter().copied().find(|kind| kind.name == name)
 }
 
@@ -94,7 +94,7 @@ fn dispatch(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()>
 }
 
 /// The kind and parameters of a node in a launch file; `None` for an external program.
-pub fn of(node: &Node) -> Option<(&'static Kind, &ParamMap)> {
+pub fn of(node: &Node) -> Option<(&'static NodeKind, &ParamMap)> {
     let Command::Builtin { kind, params } = &node.command else { return None };
     Some((find(kind)?, params))
 }

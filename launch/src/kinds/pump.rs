@@ -6,12 +6,12 @@
 use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::pump;
 
-use super::kind::{Kind, Placement, ResourceProfile, StopPhase, UrgentThread};
+use super::kind::{NodeKind, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
 use super::shared::simulator::{self, Simulator};
 use crate::base::{Counts, NodeSpec, Stop};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "pump",
     summary: "Simulates a pump: vibration 1 kHz, current 100 Hz, temperature 10 Hz",
     command: Some("sim pump"),

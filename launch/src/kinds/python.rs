@@ -16,11 +16,11 @@ use serde::Deserialize;
 use serde_json::Value;
 use tidewire_graph::TopicHint;
 
-use super::kind::{Kind, KindHooks, NodeRole, ParamMap, Placement, ResourceProfile, StopPhase};
+use super::kind::{KindHooks, NodeKind, NodeRole, ParamMap, Placement, ResourceProfile, StopPhase};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Remedy, Stop};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "python",
     summary: "Calls a Python function for each sample, to detect or to enrich",
     command: None,

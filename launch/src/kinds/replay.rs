@@ -15,11 +15,13 @@ use tidewire_graph::{Class, TopicHint};
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_replay::{Progress, Reach, ReplayOptions, RunOptions, Summary};
 
-use super::kind::{Kind, KindHooks, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread};
+use super::kind::{
+    KindHooks, NodeKind, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread,
+};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, bus, time};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "replay",
     summary: "Replays a recording onto the bus",
     command: Some("replay"),

@@ -14,11 +14,13 @@ use serde_json::Value;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_standing::{Options, Row, Stats};
 
-use super::kind::{Kind, KindHooks, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread};
+use super::kind::{
+    KindHooks, NodeKind, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread,
+};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output, time};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "stream",
     summary: "Runs a continuous SQL query",
     command: Some("stream"),

@@ -15,7 +15,8 @@ use tidewire_graph::{Class, Site, TopicHint};
 use tidewire_viewer::{SiteSource, Target, ViewOptions, ViewStats};
 
 use super::kind::{
-    Kind, KindHooks, LaunchContext, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread,
+    KindHooks, LaunchContext, NodeKind, ParamMap, Placement, ResourceProfile, StopPhase,
+    UrgentThread,
 };
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, bus, output};
@@ -26,7 +27,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1200);
 /// The highest DDS domain.
 const MAX_DOMAIN: u16 = 232;
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "view",
     summary: "Shows samples and anomalies in Rerun",
     command: Some("view"),

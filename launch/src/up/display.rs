@@ -12,7 +12,7 @@ use crate::kinds::kind::StopPhase;
 
 /// What a run prints while it lasts.
 #[derive(Clone, Copy, Debug)]
-pub struct Display {
+pub struct RunDisplay {
     /// Print only warnings and addresses, on standard error.
     pub quiet: bool,
     /// Nothing comes before the links to the dashboards.
@@ -25,7 +25,7 @@ pub struct Display {
     pub steps: bool,
 }
 
-impl Display {
+impl RunDisplay {
     fn print(self, line: &str) {
         if self.quiet { output::note(line) } else { output::say(line) }
     }

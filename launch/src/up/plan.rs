@@ -21,7 +21,7 @@ use super::{demand, program_domain};
 use crate::base::bus::Network;
 use crate::base::{BusSpec, NodeSpec};
 use crate::kinds;
-use crate::kinds::kind::{self, Kind, LaunchContext, NodeRole, ParamMap, Placement, StopPhase};
+use crate::kinds::kind::{self, LaunchContext, NodeKind, NodeRole, ParamMap, Placement, StopPhase};
 use crate::kinds::shared::cluster::is_clustered;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -45,7 +45,7 @@ pub struct NodePlan {
     pub site: String,
     pub program: Program,
     /// An external program has no kind.
-    pub kind: Option<&'static Kind>,
+    pub kind: Option<&'static NodeKind>,
     pub phase: StopPhase,
     /// Full names of nodes that must be ready before this one starts.
     pub needs: Vec<String>,
@@ -238,7 +238,7 @@ impl NodePlanner<'_> {
     }
 
     /// Adds the parameters whose defaults depend on the launch file or on the run's folder.
-    fn add_defaults(&self, node: &Node, kind: &Kind, params: &mut ParamMap) {
+    fn add_defaults(&self, node: &Node, kind: &NodeKind, params: &mut ParamMap) {
         let graph = &self.deployment.graph;
         let output = self.output;
         if kind.stop_phase == StopPhase::Recorder {

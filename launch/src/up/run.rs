@@ -11,7 +11,7 @@ use anyhow::{Context, bail};
 use tidewire_graph::LOCAL;
 
 pub use super::dashboard::Dashboard;
-pub use super::display::Display;
+pub use super::display::RunDisplay;
 use super::logs;
 pub use super::outcome::Outcome;
 use super::plan::Plan;
@@ -33,7 +33,7 @@ pub fn run(
     plan: Plan,
     management: Management,
     activity: &Activity,
-    display: Display,
+    display: RunDisplay,
 ) -> anyhow::Result<Outcome> {
     create_local_recording_dirs(&plan)?;
     if !display.links_first {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_resources::Step;
 
-use super::display::Display;
+use super::display::RunDisplay;
 use super::supervisor::{NodeState, SupervisedHost, SupervisedNode, Supervisor};
 use crate::base::output::{DIM, RED, YELLOW, bytes, columns, count, micros, paint, plain, table};
 use crate::base::wrap::wrap;
@@ -24,7 +24,7 @@ const STEPS_BELOW_TABLE: usize = 3;
 
 pub struct StatusTable {
     screen: Screen,
-    display: Display,
+    display: RunDisplay,
     /// The run's time limit, or zero without one.
     limit: Duration,
     clock_start: Instant,
@@ -61,7 +61,7 @@ type TopicRows = BTreeMap<SiteTopic, TopicRow>;
 
 impl StatusTable {
     /// A table on standard output, unless the display is quiet.
-    pub fn new(display: Display, limit: Duration) -> Self {
+    pub fn new(display: RunDisplay, limit: Duration) -> Self {
         let screen = Screen::new();
         let now = Instant::now();
         Self {

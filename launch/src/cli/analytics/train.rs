@@ -15,7 +15,7 @@ use tidewire_models::relations::Trial;
 use tidewire_models::{Kind, Model, relations};
 
 use super::training_report::TrainingReport;
-use crate::base::time::{Range, instant, millis};
+use crate::base::time::{TimeRange, instant, millis};
 use crate::base::{Progress, Usage, error, output, stdio};
 use crate::cli::analytics::machines::{MachineColumns, table_of_file};
 use crate::cli::paths::is_same_file;
@@ -119,7 +119,7 @@ impl Args {
             (Some(TimeOrModel::Time(from)), None) => Some(*from),
             (_, start) => start,
         };
-        Range { from, to: self.to }.times()
+        TimeRange { from, to: self.to }.times()
     }
 
     fn check_output(&self) -> Result<(), Usage> {

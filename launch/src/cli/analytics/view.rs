@@ -10,7 +10,7 @@ use tidewire_replay::ReplayOptions;
 use tidewire_viewer::Recorded;
 
 use crate::base::bus::Network;
-use crate::base::time::Range;
+use crate::base::time::TimeRange;
 use crate::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, Usage, output};
 use crate::cli::foreground;
 use crate::cli::recording::import_cache;
@@ -45,7 +45,7 @@ pub struct Args {
     #[arg(short, long, value_name = "FACTOR", default_value_t = 1.0, requires = "recorded")]
     pub rate: f64,
     #[command(flatten)]
-    pub range: Range,
+    pub range: TimeRange,
     #[command(flatten)]
     pub params: view::Params,
     #[command(flatten)]

@@ -8,7 +8,7 @@ use tidewire_sim::fault::Plan;
 use super::{csv_preview, written};
 use crate::base::{Activity, Bus, Counts, NodeSpec, Progress, Report, Stop, output, process};
 use crate::cli::foreground::{self, TimeLimit};
-use crate::kinds::kind::Kind;
+use crate::kinds::kind::NodeKind;
 use crate::kinds::params::Declared;
 use crate::kinds::{arm, csv, gateway, pump};
 
@@ -81,7 +81,7 @@ pub fn run(command: Command, json: bool) -> anyhow::Result<()> {
 
 /// Runs a simulator. It injects the kinds of `default_faults` unless the user has named others.
 fn simulate(
-    kind: &Kind,
+    kind: &NodeKind,
     args: &SimulatorArgs<impl Declared>,
     default_faults: Plan,
     json: bool,

@@ -11,7 +11,7 @@ use tidewire_server::SavedBoards;
 
 use super::up::{self, RunArgs};
 use crate::base::output;
-use crate::up::run::{Dashboard, Display};
+use crate::up::run::{Dashboard, RunDisplay};
 
 /// The printed link opens this board, which is the one in the README's picture.
 const BOARD: &str = "pumps";
@@ -55,7 +55,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     })?;
 
     let is_verbose = tracing::enabled!(tracing::Level::INFO);
-    let display = Display {
+    let display = RunDisplay {
         quiet: json,
         links_first: true,
         board: Some(BOARD),

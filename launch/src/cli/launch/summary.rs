@@ -12,7 +12,7 @@ use tidewire_resources::report::Line;
 use super::latency;
 use crate::base::output::{self, count, paint, plain};
 use crate::cli::style::{GREEN, RED, YELLOW};
-use crate::up::run::{Display, Outcome};
+use crate::up::run::{Outcome, RunDisplay};
 use crate::up::supervisor::STEPS;
 
 /// Prints one line of JSON to standard output, and the notes to standard error.
@@ -31,7 +31,7 @@ pub fn print_json(outcome: &Outcome, is_success: bool, with_latency: bool) {
     }
 }
 
-pub fn print_text(outcome: &Outcome, run_dir: &Path, display: Display) {
+pub fn print_text(outcome: &Outcome, run_dir: &Path, display: RunDisplay) {
     if outcome.summary.topics.is_empty() {
         output::say("");
     } else {

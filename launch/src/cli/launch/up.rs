@@ -14,7 +14,7 @@ use crate::base::{Activity, AlreadyReported, Stop, output, stdio, time};
 use crate::up::file_staging::Folders;
 use crate::up::plan::Plan;
 use crate::up::protocol::Management;
-use crate::up::run::{self, Dashboard, Display};
+use crate::up::run::{self, Dashboard, RunDisplay};
 use crate::up::{load, ros};
 
 #[derive(Debug, clap::Args)]
@@ -78,7 +78,8 @@ impl RunArgs {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let run_dir = args.run.output.clone().unwrap_or_else(|| default_output(&args.file));
     let steps = tracing::enabled!(tracing::Level::INFO);
-    let display = Display { quiet: json, links_first: false, board: None, resources: true, steps };
+    let display =
+        RunDisplay { quiet: json, links_first: false, board: None, resources: true, steps };
     let finished = launch(&args.file, &run_dir, &args.run, display)?;
     if args.keep_dashboard {
         finished.keep_dashboards(None);
@@ -113,7 +114,7 @@ pub fn launch(
     file: &Path,
     run_dir: &Path,
     args: &RunArgs,
-    display: Display,
+    display: RunDisplay,
 ) -> anyhow::Result<FinishedRun> {
     let deployment = load::load(file, &args.args)?;
     for warning in &deployment.warnings {

@@ -15,7 +15,7 @@ use tidewire_store::deletion::Deletion;
 use tidewire_store::{Store, StoreError, StoreOptions, StoreReader};
 
 use crate::base::output::{self, number};
-use crate::base::time::Range;
+use crate::base::time::TimeRange;
 use crate::base::{Remedy, Usage, shards};
 use crate::cli::server::cluster::ensure_standalone;
 
@@ -43,7 +43,7 @@ pub struct Args {
     #[arg(long, value_name = "CONDITION")]
     pub r#where: Option<String>,
     #[command(flatten)]
-    pub range: Range,
+    pub range: TimeRange,
     /// Everything, and the table itself
     #[arg(long, conflicts_with_all = ["where", "from", "to"])]
     pub all: bool,

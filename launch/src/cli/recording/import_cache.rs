@@ -107,7 +107,7 @@ pub struct CachedRecording {
 }
 
 /// Finds the recording as [`folder`] does, but returns the notes and prints nothing.
-pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<CachedRecording> {
+pub fn resolve(path: &Path, progress: &mut Progress) -> anyhow::Result<CachedRecording> {
     find_or_import(path, &[], CachePurpose::Read, progress)
 }
 

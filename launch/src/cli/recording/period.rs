@@ -4,12 +4,12 @@
 
 use tidewire_store::Order;
 
-use crate::base::time::Range;
+use crate::base::time::TimeRange;
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Period {
     #[command(flatten)]
-    pub range: Range,
+    pub range: TimeRange,
     /// The timestamp that orders samples [default: reception for topics of ROS 2, else source; rows of a table file always use source]
     #[arg(long, value_name = "TIME", value_parser = ["source", "reception"])]
     pub order: Option<String>,

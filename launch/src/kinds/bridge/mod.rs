@@ -21,7 +21,7 @@ use tidewire_idl::TypeRegistry;
 use self::forwarding::{Forwarding, is_same_folder};
 use self::recording::{BackfillSource, BridgeRecorder};
 use self::uploads::{SnapshotInbox, SnapshotOutbox};
-use super::kind::{Kind, KindHooks, Placement, ResourceProfile, StopPhase, UrgentThread};
+use super::kind::{KindHooks, NodeKind, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
 use super::shared::retention;
 use crate::base::{Counts, NodeSpec, Report, Stop, bus};
@@ -29,7 +29,7 @@ use crate::base::{Counts, NodeSpec, Report, Stop, bus};
 /// How often the trial handshake is repeated while its endpoint is unreachable.
 const HANDSHAKE_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "bridge",
     summary: "Forwards topics between sites over zenoh",
     command: Some("bridge"),

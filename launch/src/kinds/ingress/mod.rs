@@ -24,12 +24,13 @@ use tidewire_ingress::{
 use self::mqtt::Mqtt;
 use self::upstream::{Sending, Upstream};
 use super::kind::{
-    Kind, KindHooks, LaunchContext, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread,
+    KindHooks, LaunchContext, NodeKind, ParamMap, Placement, ResourceProfile, StopPhase,
+    UrgentThread,
 };
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, Usage, bus};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "ingress",
     summary: "Publishes data from Unix sockets, UDP and MQTT brokers",
     command: Some("ingress"),

@@ -33,7 +33,9 @@ use self::dashboard::RecorderBus;
 use self::report::RecorderReporter;
 use self::services::RecorderServices;
 use self::snapshot::{SnapshotSignal, Snapshots};
-use super::kind::{Kind, KindHooks, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread};
+use super::kind::{
+    KindHooks, NodeKind, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread,
+};
 use super::params::{self, Declared};
 use super::shared::cluster::ClusterParams;
 use super::shared::database::{self, AfterClose, Database, DatabaseConfig};
@@ -41,7 +43,7 @@ use super::shared::http::{Access, HttpAddress, HttpServer};
 use super::shared::retention::{RetentionParams, StoragePolicy};
 use crate::base::{Counts, NodeSpec, Stop, bus};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "record",
     summary: "Records topics",
     command: Some("record"),

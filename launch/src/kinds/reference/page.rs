@@ -10,7 +10,7 @@ use clap::Arg;
 use tidewire_graph::{ParamSpec, ParamType, TopicHint};
 
 use crate::kinds::ALL;
-use crate::kinds::kind::{Kind, Placement};
+use crate::kinds::kind::{NodeKind, Placement};
 use crate::kinds::params::ParamKey;
 
 const INTRODUCTION: &str = "\
@@ -112,7 +112,7 @@ fn shared_group(key: &ParamKey) -> Option<&'static str> {
 }
 
 /// The heading and the first sentences of a kind's section.
-fn overview(kind: &Kind) -> String {
+fn overview(kind: &NodeKind) -> String {
     let command = kind.command.map(|name| format!(" (`tidewire {name}`)")).unwrap_or_default();
     let host = match kind.placement {
         Placement::AnyHost => "any host",

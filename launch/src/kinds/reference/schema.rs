@@ -8,7 +8,7 @@ use tidewire_graph::{Class, ParamType};
 
 use super::page::describe;
 use crate::kinds::ALL;
-use crate::kinds::kind::Kind;
+use crate::kinds::kind::NodeKind;
 
 /// Refers to one of the schema's `definitions`.
 fn named(definition: &str) -> Value {
@@ -63,7 +63,7 @@ fn type_schema(ty: ParamType) -> Value {
 }
 
 /// The rule that a node of this kind takes exactly the kind's keys as `params`.
-fn params_of(kind: &Kind) -> Value {
+fn params_of(kind: &NodeKind) -> Value {
     let keys = kind.keys();
     let mut params =
         object(keys.iter().map(|key| (key.spec.name, type_schema(key.spec.ty), describe(key))));

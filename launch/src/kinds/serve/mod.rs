@@ -21,7 +21,9 @@ use tidewire_store::store::disk_bytes;
 use self::brokers::{BrokerParams, Subscription};
 use self::report::{ServerReporter, StoreStats};
 use super::ingress::mqtt::Mqtt;
-use super::kind::{Kind, KindHooks, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread};
+use super::kind::{
+    KindHooks, NodeKind, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread,
+};
 use super::params::{self, Declared};
 use super::shared::cluster::ClusterParams;
 use super::shared::database::{self, AfterClose, Database, DatabaseConfig};
@@ -29,7 +31,7 @@ use super::shared::http::{Access, HttpAddress};
 use super::shared::retention::{RetentionParams, StoragePolicy};
 use crate::base::{Counts, NodeSpec, Stop};
 
-pub static KIND: Kind = Kind {
+pub static KIND: NodeKind = NodeKind {
     name: "serve",
     summary: "Runs the time-series database, written and queried over HTTP",
     command: Some("serve"),

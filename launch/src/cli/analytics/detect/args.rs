@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::base::Bus;
-use crate::base::time::Range;
+use crate::base::time::TimeRange;
 use crate::cli::analytics::machines::MachineColumns;
 use crate::cli::foreground::TimeLimit;
 use crate::kinds::csv::CsvFormat;
@@ -41,7 +41,7 @@ pub struct Args {
     #[arg(long, value_name = "TOPIC", requires = "dir", conflicts_with_all = ["topics", "catch_up"])]
     pub topic: Vec<String>,
     #[command(flatten)]
-    pub range: Range,
+    pub range: TimeRange,
     #[command(flatten)]
     pub limit: TimeLimit,
     /// Without a model: show all incidents, not only the most unusual

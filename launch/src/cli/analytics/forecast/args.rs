@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use tidewire_detect::{ForecastNodeOptions, ForecastSetup};
 
-use crate::base::time::Range;
+use crate::base::time::TimeRange;
 use crate::base::{Bus, Usage};
 use crate::cli::analytics::machines::MachineColumns;
 use crate::cli::foreground::TimeLimit;
@@ -33,7 +33,7 @@ pub struct Args {
     #[arg(long, value_name = "TOPIC", requires = "dir")]
     pub topic: Vec<String>,
     #[command(flatten)]
-    pub range: Range,
+    pub range: TimeRange,
     /// CSV file: also try a small neural network, which takes some seconds to train
     #[arg(long)]
     pub network: bool,

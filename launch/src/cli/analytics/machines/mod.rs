@@ -116,7 +116,7 @@ fn survey_file(path: &Path, json: bool) -> anyhow::Result<Option<Survey>> {
         // A file of no kind may be an archive with one table.
         Ok(
             None | Some(Kind::Json | Kind::Parquet | Kind::Arrow | Kind::ArrowStream | Kind::Xlsx),
-        ) => rows::survey_imported(&import_cache::kept(path, &mut Progress::new(json))?.folder),
+        ) => rows::survey_imported(&import_cache::resolve(path, &mut Progress::new(json))?.folder),
         _ => None,
     })
 }
