@@ -72,11 +72,12 @@ pub fn coloured() -> bool {
 }
 
 // The ANSI styles that `paint` takes.
-const BOLD: &str = "1";
+pub const BOLD: &str = "1";
 pub const DIM: &str = "2";
 pub const RED: &str = "31";
 pub const GREEN: &str = "32";
 pub const YELLOW: &str = "33";
+pub const CYAN: &str = "36";
 
 /// Puts text in an ANSI style such as [`RED`], if colours are wanted.
 pub fn paint(style: &str, text: &str) -> String {

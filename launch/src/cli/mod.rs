@@ -18,7 +18,6 @@ mod paths;
 mod query;
 pub mod recording;
 mod server;
-mod style;
 pub mod tools;
 
 use clap::{Parser, Subcommand};

@@ -8,9 +8,8 @@ use serde_json::{Value, json};
 use tidewire_qos::Mismatch;
 use tidewire_qos::support::{self, Entry, Support};
 
-use crate::base::output::{self, paint};
+use crate::base::output::{self, DIM, GREEN, RED, YELLOW, paint};
 use crate::base::{AlreadyReported, Usage, wrap};
-use crate::cli::style::{DIM, GREEN, RED, YELLOW};
 
 /// The name of a policy wraps at this width, to leave room for the columns of the transports.
 const POLICY_WIDTH: usize = 26;

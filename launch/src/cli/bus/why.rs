@@ -13,9 +13,8 @@ use tidewire_bus::{EndpointInfo, Participant, TopicInfo};
 
 use super::ros::Names;
 use super::topic::{discovery, suggest};
-use crate::base::output::{self, paint, plain, plain_lines};
+use crate::base::output::{self, GREEN, RED, YELLOW, paint, plain, plain_lines};
 use crate::base::{AlreadyReported, Bus, Stop, ros, time};
-use crate::cli::style::{GREEN, RED, YELLOW};
 
 #[derive(Debug, clap::Args)]
 #[command(

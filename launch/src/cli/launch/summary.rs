@@ -10,8 +10,7 @@ use serde_json::json;
 use tidewire_resources::report::Line;
 
 use super::latency;
-use crate::base::output::{self, count, paint, plain};
-use crate::cli::style::{GREEN, RED, YELLOW};
+use crate::base::output::{self, GREEN, RED, YELLOW, count, paint, plain};
 use crate::up::run::{Outcome, RunDisplay};
 use crate::up::supervisor::STEPS;
 

@@ -3,8 +3,7 @@
 //! The *sample counts* of a topic match if all that was written was also received, recorded and
 //! found by a query. A *gap* is a time in which a recorder was down.
 
-use crate::base::output::{number, paint, plain};
-use crate::cli::style::{GREEN, RED, YELLOW};
+use crate::base::output::{GREEN, RED, YELLOW, number, paint, plain};
 use crate::up::run::Outcome;
 
 /// The last line names up to this many failed nodes. If there are more, it only counts them.

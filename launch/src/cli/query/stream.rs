@@ -11,11 +11,10 @@ use serde_json::{Value, json};
 use tidewire_standing::Row;
 
 use super::sql::show::value_text;
-use crate::base::output::{self, paint};
+use crate::base::output::{self, YELLOW, paint};
 use crate::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, time};
 use crate::cli::analytics::input;
 use crate::cli::foreground::{self, TimeLimit};
-use crate::cli::style::YELLOW;
 use crate::kinds::params::Declared;
 use crate::kinds::{self, stream};
 

@@ -12,11 +12,10 @@ use tidewire_store::repair::{Damage, RepairOptions, Repaired, repair};
 
 use super::verify::{problem_json, tier_problems};
 use crate::base::bus::registry;
-use crate::base::output::{self, number, paint, time};
+use crate::base::output::{self, GREEN, RED, YELLOW, number, paint, time};
 use crate::base::{AlreadyReported, Progress};
 use crate::cli::folder::Folder;
 use crate::cli::server::cluster::ensure_standalone;
-use crate::cli::style::{GREEN, RED, YELLOW};
 
 #[derive(Debug, clap::Args)]
 #[command(

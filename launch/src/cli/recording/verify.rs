@@ -10,10 +10,9 @@ use serde_json::json;
 use tidewire_store::{Problem, StoreReader, VerifyReport};
 
 use super::tables;
-use crate::base::output::{self, count, paint};
+use crate::base::output::{self, GREEN, RED, count, paint};
 use crate::base::{AlreadyReported, Progress};
 use crate::cli::folder::Folder;
-use crate::cli::style::{GREEN, RED};
 
 #[derive(Debug, clap::Args)]
 #[command(

@@ -17,8 +17,7 @@ use tidewire_rules::{RuleEngine, Rules, Trial};
 use tidewire_store::{Batch, StoreReader, TopicSummary};
 
 use crate::base::AlreadyReported;
-use crate::base::output::{self, number};
-use crate::cli::style::{GREEN, RED};
+use crate::base::output::{self, GREEN, RED, number};
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::shared::rules::object;
 

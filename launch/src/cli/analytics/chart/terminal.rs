@@ -4,8 +4,7 @@
 //! cell has only one colour, so whole columns of cells are coloured.
 
 use super::{Axes, Chart, format_time, short};
-use crate::base::output::{paint, plain};
-use crate::cli::style::{BOLD, CYAN, DIM, RED};
+use crate::base::output::{BOLD, CYAN, DIM, RED, paint, plain};
 
 /// The width of the value labels, in characters.
 const MARGIN: usize = 9;

@@ -12,13 +12,12 @@ use tidewire_detect::incident::{Incident, Notice, Verdict};
 use tidewire_detect::{Near, Phase};
 
 use super::{Args, results};
-use crate::base::output::{self, count, paint};
+use crate::base::output::{self, YELLOW, count, paint};
 use crate::base::{Counts, NodeSpec, Report, Stop};
 use crate::cli::analytics::chart::{last_value, sparklines};
 use crate::cli::analytics::incident::show;
 use crate::cli::analytics::input;
 use crate::cli::foreground;
-use crate::cli::style::YELLOW;
 use crate::kinds::detect;
 use crate::kinds::params::Declared;
 

@@ -11,10 +11,9 @@ use tidewire_novelty::Likeness;
 use tidewire_types::event::Anomaly;
 
 use super::Args;
-use crate::base::output::{self, number, paint};
+use crate::base::output::{self, DIM, number, paint};
 use crate::cli::analytics::chart::{last_value, sparklines};
 use crate::cli::analytics::incident::show;
-use crate::cli::style::DIM;
 
 /// Without `--all`, only this many results with the highest scores are shown.
 pub const MAX_SHOWN: usize = 20;

@@ -14,9 +14,9 @@ use tidewire_idl::{InstanceState, KeyReader, Sample, SampleInfo, TypeDescriptor,
 use tidewire_qos::Qos;
 
 use super::{TYPE_LOOKUP_TIMEOUT, discovery, subscribe};
+use crate::base::output::DIM;
 use crate::base::{Activity, Bus, Remedy, Stop, Usage, output, time};
 use crate::cli::bus::ros::Names;
-use crate::cli::style::DIM;
 
 /// The wait for a sample is interrupted this often, to notice Ctrl-C and `--timeout`.
 const RECEIVE_TIMEOUT: Duration = Duration::from_millis(100);

@@ -13,11 +13,10 @@ use tidewire_idl::{TypeHandle, TypeRegistry};
 use tidewire_qos::Mismatch;
 
 use super::{TYPE_LOOKUP_TIMEOUT, discovery, shared_memory, subscribe, suggest};
-use crate::base::output::{self, paint, plain, plain_lines};
+use crate::base::output::{self, RED, YELLOW, paint, plain, plain_lines};
 use crate::base::{Bus, Stop, time};
 use crate::cli::bus::ros::{Graph, Names, read_graph};
 use crate::cli::bus::type_outline::describe;
-use crate::cli::style::{RED, YELLOW};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {

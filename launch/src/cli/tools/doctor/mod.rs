@@ -11,9 +11,8 @@ mod topics;
 
 use serde::Serialize;
 
-use crate::base::output::{self, paint};
+use crate::base::output::{self, GREEN, RED, YELLOW, paint};
 use crate::base::{AlreadyReported, Bus};
-use crate::cli::style::{GREEN, RED, YELLOW};
 
 #[derive(Debug, clap::Args)]
 #[command(
