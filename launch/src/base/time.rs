@@ -42,25 +42,25 @@ impl TimeRange {
     }
 }
 
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{0}` is not a duration; write for example 10s, 500ms, 1.5m, 2h, 7d or plain seconds")]
+pub struct InvalidDuration(String);
+
 /// Parses a duration with a unit, or plain seconds (`10`).
-pub fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, InvalidDuration> {
     let text = text.trim();
     let is_number = text.chars().all(|c| c.is_ascii_digit() || c == '.');
     let implied_unit = if is_number { "s" } else { "" };
-    parse_duration(&format!("{text}{implied_unit}")).ok_or_else(|| {
-        format!(
-            "`{text}` is not a duration; write for example 10s, 500ms, 1.5m, 2h, 7d or plain seconds"
-        )
-    })
+    parse_duration(&format!("{text}{implied_unit}")).ok_or_else(|| InvalidDuration(text.to_owned()))
 }
 
 /// Parses a [`duration`] into seconds.
-pub fn seconds(text: &str) -> Result<f64, String> {
+pub fn seconds(text: &str) -> Result<f64, InvalidDuration> {
     duration(text).map(|duration| duration.as_secs_f64())
 }
 
 /// Parses like [`seconds`], but also takes any floating-point number. The caller checks its range.
-pub fn float_seconds(text: &str) -> Result<f64, String> {
+pub fn float_seconds(text: &str) -> Result<f64, InvalidDuration> {
     text.parse().or_else(|_| seconds(text))
 }
 
@@ -92,7 +92,7 @@ fn ago(text: &str) -> Option<Timestamp> {
 }
 
 /// Parses a [`duration`] into milliseconds.
-pub fn millis(text: &str) -> Result<i64, String> {
+pub fn millis(text: &str) -> Result<i64, InvalidDuration> {
     /// Replaces a duration that overflows. It still fits into an `i64` as nanoseconds.
     const OVERFLOW_MILLIS: i64 = i64::MAX / 1_000_000;
 
@@ -112,7 +112,7 @@ mod tests {
         assert_eq!(ms("7d"), Ok(604_800_000));
         assert_eq!(ms("2w"), ms("14d"));
         assert_eq!(ms("0"), Ok(0));
-        assert!(ms("soon").unwrap_err().contains("10s"));
+        assert!(ms("soon").unwrap_err().to_string().contains("10s"));
         assert!(ms("-1").is_err());
     }
 

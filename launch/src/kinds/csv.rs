@@ -23,7 +23,7 @@ pub static KIND: NodeKind = NodeKind {
     command: Some("sim csv"),
     params: Params::keys,
     takes_types: true,
-    check: |params| options(params).map(drop).map_err(anyhow::Error::msg),
+    check: |params| options(params).map(drop).map_err(anyhow::Error::from),
     run,
     stop_phase: StopPhase::Source,
     resources: ResourceProfile::new(Class::Record, UrgentThread::Unknown),
@@ -135,27 +135,38 @@ fn parse_rate(text: &str) -> Result<String, &'static str> {
 
 const RATE_REMEDY: &str = "write a playback speed factor above 0, such as 10, or `inf`";
 
+#[derive(Debug, thiserror::Error)]
+pub enum CsvParamError {
+    #[error("`rate` cannot be `{0}`: {RATE_REMEDY}")]
+    InvalidRate(String),
+    #[error("`speed` is the older spelling of `rate`: leave it out")]
+    RateAndSpeed,
+    #[error("`speed` cannot be `{0}`: write 0 or more")]
+    NegativeSpeed(f64),
+    #[error(transparent)]
+    Malformed(#[from] serde_json::Error),
+}
+
 /// Reads a node's parameters as the player's options. The player knows only `speed`, where 0 means
 /// no pauses, so `rate` is translated.
-pub fn options(params: &Value) -> Result<csv::Options, String> {
+pub fn options(params: &Value) -> Result<csv::Options, CsvParamError> {
     let mut params = params.as_object().cloned().unwrap_or_default();
     if let Some(rate) = params.remove("rate") {
         let text = params::text_of(&rate);
         let speed = match text.parse::<f64>() {
             Ok(f64::INFINITY) => 0.0,
             Ok(factor) if factor > 0.0 => factor,
-            _ => return Err(format!("`rate` cannot be `{text}`: {RATE_REMEDY}")),
+            _ => return Err(CsvParamError::InvalidRate(text)),
         };
         let given_speed = params.insert("speed".into(), speed.into());
         if given_speed.is_some() {
-            return Err("`speed` is the older spelling of `rate`: leave it out".into());
+            return Err(CsvParamError::RateAndSpeed);
         }
     }
 
-    let options: csv::Options =
-        params::from_json(&params.into()).map_err(|error| error.to_string())?;
+    let options: csv::Options = params::from_json(&params.into())?;
     if options.speed < 0.0 {
-        return Err(format!("`speed` cannot be `{}`: write 0 or more", options.speed));
+        return Err(CsvParamError::NegativeSpeed(options.speed));
     }
     Ok(options)
 }
@@ -186,7 +197,9 @@ mod tests {
 
     #[test]
     fn the_pace_is_a_rate_or_the_older_speed() {
-        let speed = |params: Value| options(&params).map(|options| options.speed);
+        let speed = |params: Value| {
+            options(&params).map(|options| options.speed).map_err(|error| error.to_string())
+        };
         assert_eq!(speed(json!({})), Ok(1.0));
         assert_eq!(
             [speed(json!({"rate": "2.5"})), speed(json!({"speed": 2.5}))],

@@ -141,7 +141,7 @@ fn options(params: &Value) -> anyhow::Result<ReplayOptions> {
     // The keys that take a duration or `inf` are strings, since JSON has no number for these. They
     // are taken out before serde sees them.
     let rate = take_number(&mut params, "rate", |text| {
-        text.parse().map_err(|_| format!("`{text}` is not a number"))
+        text.parse().map_err(|_| anyhow!("`{text}` is not a number"))
     })?;
     let start_offset = take_number(&mut params, "start_offset", time::float_seconds);
     let end_offset = take_number(&mut params, "end_offset", time::float_seconds);
@@ -160,10 +160,10 @@ fn options(params: &Value) -> anyhow::Result<ReplayOptions> {
 }
 
 /// Removes a key, and reads its value with the parser of its option.
-fn take_number(
+fn take_number<E: std::fmt::Display>(
     params: &mut ParamMap,
     key: &str,
-    parse: fn(&str) -> Result<f64, String>,
+    parse: fn(&str) -> Result<f64, E>,
 ) -> anyhow::Result<Option<f64>> {
     let Some(value) = params.remove(key) else { return Ok(None) };
     let number = parse(&params::text_of(&value)).map_err(|error| anyhow!("`{key}`: {error}"))?;

@@ -69,7 +69,7 @@ params::declare! {
 }
 
 /// Parses the value of `--late` into milliseconds.
-fn lateness(text: &str) -> Result<u64, String> {
+fn lateness(text: &str) -> Result<u64, time::InvalidDuration> {
     time::millis(text).map(i64::unsigned_abs)
 }
 

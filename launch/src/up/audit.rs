@@ -17,12 +17,24 @@ use tidewire_store::replication::shards::{GroupId, Share};
 use super::summary::{Anomaly, Fault};
 use crate::base::output::quoted;
 
+/// Why a recording or a table could not be queried. Between hosts it travels as its message.
+#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
+#[serde(transparent)]
+#[error("{0}")]
+pub struct QueryFailure(String);
+
+impl From<anyhow::Error> for QueryFailure {
+    fn from(error: anyhow::Error) -> Self {
+        Self(format!("{error:#}"))
+    }
+}
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Audit {
     /// Samples of each topic, by the recording's own index.
     pub recorded: BTreeMap<String, u64>,
     /// Rows by `SELECT count(*)`, of its topics and of the requested tables.
-    pub rows: BTreeMap<String, Result<u64, String>>,
+    pub rows: BTreeMap<String, Result<u64, QueryFailure>>,
     pub faults: Vec<Fault>,
     pub anomalies: Vec<Anomaly>,
     /// Failed queries, each prefixed with its topic.
@@ -62,7 +74,7 @@ impl Audit {
         }
         for name in topics.iter().chain(tables) {
             if !audit.rows.contains_key(name) {
-                let rows = count_rows(&engine, name).map_err(|error| format!("{error:#}"));
+                let rows = count_rows(&engine, name).map_err(QueryFailure::from);
                 audit.rows.insert(name.clone(), rows);
             }
         }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tidewire_resources::host::Abilities;
 use tidewire_resources::{Demand, Reading, Step};
 
-use super::audit::Audit;
+use super::audit::{Audit, QueryFailure};
 use super::plan::Program;
 use crate::base::BusSpec;
 use crate::base::control::{FromNode, ToNode};
@@ -123,7 +123,7 @@ pub enum HostEvent {
     /// A node's process has ended. This follows all its messages.
     Ended(String, End),
     /// The answer to [`Request::Audit`].
-    Audited(Result<Audit, String>),
+    Audited(Result<Audit, QueryFailure>),
     #[serde(rename = "beat")]
     Heartbeat,
 }

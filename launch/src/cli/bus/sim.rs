@@ -100,7 +100,7 @@ fn play(args: Csv, json: bool) -> anyhow::Result<()> {
     let name = csv::KIND.name;
     let params = args.params.to_params()?;
     if let Some(rows) = args.head {
-        let options = csv::options(&params).map_err(anyhow::Error::msg)?;
+        let options = csv::options(&params)?;
         return csv_preview::run(options, &args.bus, rows, json);
     }
 

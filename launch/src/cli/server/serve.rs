@@ -17,7 +17,7 @@ use crate::base::{Counts, NodeSpec, Progress, Remedy, Report, Stop, Usage, outpu
 use crate::cli::bus::ingress::print_subscriptions;
 use crate::cli::foreground::{self, TimeLimit};
 use crate::cli::recording::import_cache;
-use crate::kinds::params::Declared;
+use crate::kinds::params::{Declared, usage};
 use crate::kinds::serve;
 
 /// The node's parameters always have a folder, so `-d` gets this value beside a file. No path
@@ -91,7 +91,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     let dir = file.as_ref().map_or(source, |file| &file.copy.folder);
     let params = serve::Params { dir: dir.to_owned(), ..args.params.clone() };
-    params.subscription().map_err(Usage)?;
+    params.subscription().map_err(usage)?;
     let spec = NodeSpec {
         name: "serve".into(),
         kind: serve::KIND.name.into(),

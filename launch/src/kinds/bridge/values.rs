@@ -12,8 +12,8 @@ pub enum BridgeValueError {
     NoPatternAndNumber,
     #[error("write a topic or a pattern, `=` and a time, such as '/cmd_vel=500ms'")]
     NoPatternAndAge,
-    #[error("{0}")]
-    Age(String),
+    #[error(transparent)]
+    Age(time::InvalidDuration),
     #[error("`{0}` is not a bandwidth: write 2Mbit, 512kbit or 250kB")]
     Bandwidth(String),
 }

@@ -149,7 +149,7 @@ impl Params {
     /// Checks each parameter by itself, and returns the policy that it has parsed on the way.
     fn check_values(&self) -> anyhow::Result<StoragePolicy> {
         self.replication.check()?;
-        self.snapshots.options().map_err(anyhow::Error::msg)?;
+        self.snapshots.options()?;
         // These options take several values, so they swallow a topic that follows them.
         let mut types = self.topic_types.iter().chain(&self.exclude_topic_types);
         if let Some(topic) = types.find(|name| name.starts_with('/')) {
@@ -200,7 +200,7 @@ impl Params {
         Ok(CaptureOptions {
             topics: self.topics.clone(),
             exclude: self.exclude.clone(),
-            snapshot: self.snapshots.options().map_err(anyhow::Error::msg)?,
+            snapshot: self.snapshots.options()?,
             filters: parse_each(&self.filters)?,
             max_hz: parse_each(&self.max_hz)?,
             use_sim_time: self.use_sim_time,

@@ -11,7 +11,7 @@ use tidewire_capture::{Recorder, SnapshotOptions};
 
 use crate::base::time;
 use crate::kinds::params;
-use crate::kinds::shared::retention::Size;
+use crate::kinds::shared::retention::{Size, SizeError};
 
 params::declare! {
     /// How much is buffered, and what triggers a snapshot besides SIGUSR1.
@@ -46,12 +46,12 @@ impl Snapshots {
     }
 
     /// Returns `None` outside snapshot mode. Fails if `max_cache_size` is not a size.
-    pub fn options(&self) -> Result<Option<SnapshotOptions>, String> {
+    pub fn options(&self) -> Result<Option<SnapshotOptions>, SizeError> {
         if !self.are_enabled() {
             return Ok(None);
         }
         let max_bytes = match self.max_cache_size.clone() {
-            Some(text) => Size::try_from(text).map_err(|error| error.to_string())?.bytes(),
+            Some(text) => Size::try_from(text)?.bytes(),
             None => SnapshotOptions::default().max_bytes,
         };
         Ok(Some(SnapshotOptions {

@@ -92,14 +92,14 @@ params::declare! {
 
 impl Params {
     /// Checks the parameters for MQTT. Returns `None` if they name no broker.
-    pub fn subscription(&self) -> Result<Option<Subscription>, String> {
-        Subscription::new(&self.brokers, &self.mqtt, &self.dir).map_err(|error| error.to_string())
+    pub fn subscription(&self) -> anyhow::Result<Option<Subscription>> {
+        Subscription::new(&self.brokers, &self.mqtt, &self.dir)
     }
 
     /// Checks all parameters, and returns the policy that it has parsed on the way.
     fn check(&self) -> anyhow::Result<StoragePolicy> {
         self.replication.check()?;
-        self.subscription().map_err(anyhow::Error::msg)?;
+        self.subscription()?;
         Ok(self.retention.parse()?)
     }
 

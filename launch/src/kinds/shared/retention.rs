@@ -91,8 +91,8 @@ pub enum MaxAgesError {
     TwoForAllTables { first: String, second: String },
     #[error("`{text}` names no table: write cpu*={age}, or {age} for all")]
     NoTable { text: String, age: String },
-    #[error("{0}")]
-    Age(String),
+    #[error(transparent)]
+    Age(AgeError),
 }
 
 impl MaxAges {
@@ -206,23 +206,33 @@ fn require_unit(text: &str) -> Result<(), SizeError> {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+pub enum AgeError {
+    #[error("`{0}` has no unit: write {0}d for days, or h, w, y")]
+    NoUnit(String),
+    #[error("`{number}m` may be minutes or months: write {number}min, or days as 30d")]
+    AmbiguousUnit { number: String },
+    #[error("`{0}` would keep nothing: write how old rows may get, as 30d")]
+    Zero(String),
+    #[error("`{0}` is not an age: write 30d, 12h, 2w or 1y")]
+    Invalid(String),
+}
+
 /// Parses an age. It refuses `m`, which may be meant as minutes or as months.
-pub fn age(text: &str) -> Result<Duration, String> {
+pub fn age(text: &str) -> Result<Duration, AgeError> {
     let text = text.trim();
     if text.parse::<f64>().is_ok() {
-        return Err(format!("`{text}` has no unit: write {text}d for days, or h, w, y"));
+        return Err(AgeError::NoUnit(text.to_owned()));
     }
     if let Some(number) = text.strip_suffix('m')
         && number.parse::<f64>().is_ok()
     {
-        return Err(format!(
-            "`{text}` may be minutes or months: write {number}min, or days as 30d"
-        ));
+        return Err(AgeError::AmbiguousUnit { number: number.to_owned() });
     }
     match parse_duration(text) {
         Some(age) if !age.is_zero() => Ok(age),
-        Some(_) => Err(format!("`{text}` would keep nothing: write how old rows may get, as 30d")),
-        None => Err(format!("`{text}` is not an age: write 30d, 12h, 2w or 1y")),
+        Some(_) => Err(AgeError::Zero(text.to_owned())),
+        None => Err(AgeError::Invalid(text.to_owned())),
     }
 }
 

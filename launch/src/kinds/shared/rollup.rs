@@ -28,8 +28,8 @@ pub enum RollupError {
     InvalidWindow(String),
     #[error("a rollup's window must be at least one second: {EXAMPLE}")]
     WindowTooShort,
-    #[error("{0}")]
-    Age(String),
+    #[error(transparent)]
+    Age(retention::AgeError),
     #[error("a rollup is kept for less than one of its windows: {EXAMPLE}")]
     AgeBelowWindow,
     #[error(

@@ -34,8 +34,8 @@ pub enum TierParamError {
     NoAge(String),
     #[error("the tier has no destination: {EXAMPLE}")]
     NoDestination,
-    #[error("{0}")]
-    Age(String),
+    #[error(transparent)]
+    Age(retention::AgeError),
 }
 
 /// Moves old data until the result is dropped.

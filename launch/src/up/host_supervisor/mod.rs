@@ -26,7 +26,7 @@ use self::controller::ControllerHandle;
 use self::event::{LocalEvent, ProcessEvent};
 use self::process::{NodeProcess, Orphans};
 use self::socket::ControlSocket;
-use super::audit::Audit;
+use super::audit::{Audit, QueryFailure};
 use super::file_staging;
 use super::protocol::{End, HostConfig, HostEvent, Management, Request, Start};
 use crate::base::control::{FromNode, ToNode};
@@ -154,7 +154,7 @@ impl HostSupervisor {
             Request::Freeze => self.dismiss_controller(),
             Request::Audit(dir, tables) => {
                 let audit = Audit::open(&dir, &tables, self.begun_ns);
-                (self.emit)(HostEvent::Audited(audit.map_err(|error| format!("{error:#}"))));
+                (self.emit)(HostEvent::Audited(audit.map_err(QueryFailure::from)));
             }
             Request::Heartbeat => {}
         }

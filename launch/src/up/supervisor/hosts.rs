@@ -14,7 +14,7 @@ use tidewire_resources::host::Abilities;
 use tidewire_resources::{NodeReading, Reading};
 
 use super::{NodeState, SupervisedNode, Supervisor, SupervisorEvent};
-use crate::up::audit::Audit;
+use crate::up::audit::{Audit, QueryFailure};
 use crate::up::plan::Plan;
 use crate::up::protocol::{End, HostConfig, Management, Request};
 use crate::up::{link, logs};
@@ -34,7 +34,7 @@ pub struct SupervisedHost {
     pub lost: Option<String>,
     requests: Option<Sender<Request>>,
     /// The answer to a request for an audit, until [`Supervisor::audit`] takes it.
-    pub(super) audited: Option<Result<Audit, String>>,
+    pub(super) audited: Option<Result<Audit, QueryFailure>>,
 }
 
 impl SupervisedHost {
@@ -65,8 +65,8 @@ pub enum AuditError {
     #[error("{}: interrupted", dir.display())]
     Interrupted { dir: PathBuf },
     /// The host has answered with this error.
-    #[error("{0}")]
-    Failed(String),
+    #[error(transparent)]
+    Failed(QueryFailure),
 }
 
 /// Starts the local host supervisor, and begins to connect to those of the other hosts. Returns the

@@ -54,7 +54,7 @@ pub fn parse(words: &str) -> Result<ShellCommand, Usage> {
         "x" => ShellCommand::ToggleExpanded,
         "chart" => ShellCommand::Chart(argument),
         "watch" if argument.is_empty() => ShellCommand::Watch(DEFAULT_WATCH_INTERVAL),
-        "watch" => match time::duration(&argument).map_err(Usage)? {
+        "watch" => match time::duration(&argument).map_err(|error| Usage(error.to_string()))? {
             Duration::ZERO => return Err(Usage("\\watch needs an interval, such as 2".into())),
             interval => ShellCommand::Watch(interval),
         },
