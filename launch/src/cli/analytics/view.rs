@@ -163,13 +163,10 @@ fn play(
                 wait: READER_TIMEOUT_S,
                 ..ReplayOptions::new(dir)
             };
-            let network = Network { interfaces: vec![LOOPBACK.into()], peers: Vec::new() };
-            let participant =
-                crate::base::bus::join(private_domain(), "view-replay", &network, None)?;
-            let played = tidewire_replay::run(&participant, &options, stop.flag(), &mut |_| {});
-            if let Err(error) = played {
+            if let Err(error) = replay_privately(&options, stop) {
+                // The scope waits for the viewer, which ends only when it is stopped.
                 stop.set();
-                return Err(error.into());
+                return Err(error);
             }
             if !stop.is_set() {
                 output::note("played to the end; Ctrl-C closes the viewer");
@@ -177,6 +174,13 @@ fn play(
         }
         viewer.join().map_err(|_| anyhow::anyhow!("the viewer panicked"))?
     })
+}
+
+fn replay_privately(options: &ReplayOptions, stop: &Stop) -> anyhow::Result<()> {
+    let network = Network { interfaces: vec![LOOPBACK.into()], peers: Vec::new() };
+    let participant = crate::base::bus::join(private_domain(), "view-replay", &network, None)?;
+    tidewire_replay::run(&participant, options, stop.flag(), &mut |_| {})?;
+    Ok(())
 }
 
 /// The process id keeps two viewers apart. The ROS 2 nodes of this host must not hear the replay,
