@@ -1,4 +1,4 @@
-//! [`NodeKind`]: everything that the launcher and the command line know about a built-in kind of node.
+//! [`NodeKind`]: all that the launcher and the command line know about a built-in kind of node.
 //!
 //! Each kind's module has one static value of it. A "key" is a parameter as a launch file writes
 //! it, under a node's `params`.
