@@ -194,3 +194,59 @@ impl From<FluxError> for ApiError {
         Self::new(status, error.to_string())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use tidewire_store::{Store, TableName, Value};
+    use tokio::task::spawn_blocking;
+
+    use super::*;
+    use crate::response::MAX_BUFFERED_BYTES;
+    use crate::shutdown::ShutdownTrigger;
+
+    /// A store whose values fill the response's buffer, so that their CSV is just over it.
+    fn store_with_large_result(dir: &std::path::Path) -> Arc<Store> {
+        const ROWS: usize = 1024;
+        let store = Store::open(dir, Default::default()).unwrap();
+        let text = "x".repeat(MAX_BUFFERED_BYTES / ROWS);
+        let mut batch = store.batch();
+        let rows = batch.rows(&TableName::new("log"));
+        let series = rows.series([("host", "a")]);
+        let column = rows.column("text", Value::Text(&text).kind());
+        for time in 1..=ROWS {
+            rows.set(column, Value::Text(&text));
+            rows.end(series, time as i64);
+        }
+        store.write(batch).unwrap();
+        Arc::new(store)
+    }
+
+    #[test]
+    fn a_streamed_result_arrives_if_its_job_ends_before_the_handler_wakes() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = store_with_large_result(dir.path());
+        // With one blocking thread, jobs run in the order in which they were spawned.
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_all().max_blocking_threads(1).build().unwrap();
+        let (_trigger, shutdown) = ShutdownTrigger::new();
+        let context = ServerContext::new(store, Default::default(), Default::default(), shutdown);
+        let context = Arc::new(context.unwrap());
+        let flux = r#"from(bucket: "tidewire") |> range(start: 0) |> keep(columns: ["_value"])"#;
+        let request = Request::new(serde_json::json!({"query": flux}).to_string().into());
+
+        let body = runtime.block_on(async {
+            let (gate, gate_opened) = oneshot::channel::<()>();
+            spawn_blocking(move || gate_opened.blocking_recv());
+            let mut handler = Box::pin(execute(context.clone(), ReadScope::all(), request));
+            assert!(handler.as_mut().now_or_never().is_none());
+
+            // The handler is not polled again until its job has ended.
+            drop(gate);
+            spawn_blocking(|| ()).await.unwrap();
+            let response = handler.await.unwrap();
+            axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap()
+        });
+        assert_eq!(body.iter().filter(|byte| **byte == b'x').count(), MAX_BUFFERED_BYTES);
+    }
+}
