@@ -82,24 +82,23 @@ async fn execute(
     let (chunk_sender, chunks) = mpsc::channel(4);
     let (streaming_signal, streaming_begun) = oneshot::channel();
     let writer = ResultWriter::new(streaming_signal, chunk_sender, accepts_gzip);
-    let mut finished = Box::pin(permit.run_blocking(move || job.run(writer)));
+    let finished = permit.run_blocking(move || job.run(writer));
 
-    let mut response = tokio::select! {
-        biased;
-        result = &mut finished => {
-            let bytes = result??;
-            // The writer leaves a short result uncompressed.
-            let is_gzip = bytes.starts_with(&GZIP_MAGIC);
-            csv_response(ResponseBody::whole(bytes), is_gzip)
-        }
-        Ok(()) = streaming_begun => {
-            tokio::spawn(async move {
-                if let Ok(Err(error)) = finished.await {
-                    tracing::info!(%error, "a Flux result was truncated");
-                }
-            });
-            csv_response(ResponseBody::Chunks { chunks, _query: Some(query) }, accepts_gzip)
-        }
+    // Only the signal tells where the result is, since a job that streams may have ended too. A job
+    // that ends without streaming drops the signal.
+    let is_streamed = streaming_begun.await.is_ok();
+    let mut response = if is_streamed {
+        tokio::spawn(async move {
+            if let Ok(Err(error)) = finished.await {
+                tracing::info!(%error, "a Flux result was truncated");
+            }
+        });
+        csv_response(ResponseBody::Chunks { chunks, _query: Some(query) }, accepts_gzip)
+    } else {
+        let bytes = finished.await??;
+        // The writer leaves a short result uncompressed.
+        let is_gzip = bytes.starts_with(&GZIP_MAGIC);
+        csv_response(ResponseBody::whole(bytes), is_gzip)
     };
 
     let mut notes = notes.lock();
