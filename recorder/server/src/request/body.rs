@@ -243,3 +243,24 @@ pub fn parse_json<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, 
     serde_json::from_slice(body)
         .map_err(|error| ApiError::new(400, format!("{error}; send an object such as {example}")))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admission::MemoryPool;
+
+    #[test]
+    fn an_aborted_stream_reports_the_cause_in_every_encoding() {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        for encoding in ["identity", "gzip", "zstd", "snappy"] {
+            let request = Request::builder().header(CONTENT_ENCODING, encoding);
+            let request = request.body(axum::body::Body::empty()).unwrap();
+            let reservation = MemoryPool::new(1024).reservation();
+            let aborted = async { ApiError::busy("the server is shutting down") };
+            let begin = async { RequestBody::stream(request, 1024, reservation, aborted) };
+
+            let error = runtime.block_on(begin).unwrap().whole().unwrap_err();
+            assert_eq!(error.status(), 503, "{encoding}");
+        }
+    }
+}
