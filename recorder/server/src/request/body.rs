@@ -187,6 +187,7 @@ impl RequestBody {
                 self.budget.reservation.resize(compressed.len())?;
             }
         }
+        self.chunks.check_complete()?;
 
         let invalid = |error: snap::Error| {
             ApiError::new(400, format!("the body is not compressed with snappy: {error}"))
