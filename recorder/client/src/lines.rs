@@ -64,4 +64,17 @@ mod tests {
         assert_eq!(halves("a f=1\n"), None);
         assert_eq!(halves(""), None);
     }
+
+    #[test]
+    fn comments_and_empty_lines_do_not_prevent_a_split() {
+        for (first, second) in [
+            ("# a comment that fills half of the text\na f=1\n", "b f=1\n"),
+            ("a f=1\n", "b f=1\n# a comment that fills half of the text\n"),
+            ("a f=1\n", "b f=\"much longer\"\n\n"),
+        ] {
+            let text = format!("{first}{second}");
+            assert_eq!(split_offset(text.as_bytes()), Some(first.len()), "{text}");
+        }
+        assert_eq!(split_offset(b"# one point\na f=1\n\n"), None);
+    }
 }
