@@ -7,7 +7,11 @@
 pub(crate) fn points(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     tidewire_line::lines(text)
         .map(|line| line.strip_suffix(b"\r").unwrap_or(line))
-        .filter(|line| !matches!(line.trim_ascii_start().first(), None | Some(b'#')))
+        .filter(|line| is_point(line))
+}
+
+fn is_point(line: &[u8]) -> bool {
+    !matches!(line.trim_ascii_start().first(), None | Some(b'#'))
 }
 
 pub(crate) fn count_points(text: &[u8]) -> u64 {
@@ -25,23 +29,25 @@ pub(crate) fn parse_point(line: &[u8]) -> Option<tidewire_line::Line<'_>> {
     tidewire_line::parse(line).ok()?
 }
 
-/// The offset at which to split a text in two: after the line in its middle. Returns `None` if one
-/// of the halves would have no point.
+/// The offset at which to split a text in two: before the first point of its second half, or else
+/// before its last point. Each part gets a point, so it returns `None` for fewer than two.
 pub(crate) fn split_offset(text: &[u8]) -> Option<usize> {
+    let mut offset = None;
+    let mut has_earlier_point = false;
     let mut line_start = 0;
-    let mut line_end = 0;
     for line in tidewire_line::lines(text) {
-        line_start = line_end;
-        line_end += line.len() + 1;
-        if line_end >= text.len() / 2 {
-            break;
+        if is_point(line) {
+            if has_earlier_point {
+                offset = Some(line_start);
+                if line_start >= text.len() / 2 {
+                    break;
+                }
+            }
+            has_earlier_point = true;
         }
+        line_start += line.len() + 1;
     }
-
-    // The last line may be longer than all others together.
-    let offset = if line_end >= text.len() { line_start } else { line_end };
-    let has_points = |half: &[u8]| points(half).next().is_some();
-    (has_points(&text[..offset]) && has_points(&text[offset..])).then_some(offset)
+    offset
 }
 
 #[cfg(test)]
