@@ -577,6 +577,10 @@ fn a_replacement_can_have_dollars_and_backslashes() {
         (r"'x', 'x', n || '$x'", "1$x"),
         (r"'a1', n::text, 'US$5'", "aUS$5"),
         (r"'(X)', '(?i)\(x\)', 'US$5'", "US$5"),
+        (r"'(', '[(]', 'US$5'", "US$5"),
+        (r"'x', '[^](]', 'US$5'", "US$5"),
+        (r"'(', '[[:digit:](]', 'US$5'", "US$5"),
+        (r"'(5', '[(](\d)', '$\1 or $1'", "$5 or 5"),
     ];
     for (arguments, right) in cases {
         let sql = format!("SELECT regexp_replace({arguments}) FROM {ROWS} WHERE n = 1");
