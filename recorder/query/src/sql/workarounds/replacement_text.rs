@@ -63,8 +63,10 @@ fn translate_all(
     Ok(ColumnarValue::Array(translated))
 }
 
-/// Whether a pattern has a bracket that captures. An escaped one does not, nor `(?i)` or `(?:…)`.
+/// Whether a pattern has a bracket that captures. Those in `\(`, `[(]`, `(?i)` and `(?:…)` do not.
 fn has_groups(pattern: &str) -> bool {
+    // Character classes nest, as in `[[:digit:](]`.
+    let mut open_classes = 0;
     let mut rest = pattern.chars();
     while let Some(character) = rest.next() {
         let after = rest.as_str();
@@ -75,7 +77,14 @@ fn has_groups(pattern: &str) -> bool {
                 // The next character is escaped.
                 rest.next();
             }
-            '(' if captures => return true,
+            '[' => {
+                open_classes += 1;
+                // A `]` at the start of a class is one of its members.
+                let members = after.strip_prefix('^').unwrap_or(after);
+                rest = members.strip_prefix(']').unwrap_or(members).chars();
+            }
+            ']' if open_classes > 0 => open_classes -= 1,
+            '(' if captures && open_classes == 0 => return true,
             _ => {}
         }
     }
