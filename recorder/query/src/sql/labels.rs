@@ -98,4 +98,11 @@ mod tests {
         assert_eq!(without_literal_types("x"), "x");
         assert_eq!(without_literal_types("Int64("), "Int64(");
     }
+
+    #[test]
+    fn a_string_keeps_its_brackets() {
+        assert_eq!(without_literal_types(r#"f(Utf8("(a) b"),Int64(1))"#), "f('(a) b',1)");
+        assert_eq!(without_literal_types(r#"f(Utf8(")"),Utf8(""))"#), "f(')','')");
+        assert_eq!(without_literal_types(r#"f(Utf8(NULL),Utf8("a"))"#), "f(NULL,'a')");
+    }
 }
