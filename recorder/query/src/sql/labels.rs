@@ -69,7 +69,7 @@ pub(super) fn without_literal_types(name: &str) -> String {
     let mut rest = name;
     while let Some((start, wrapper)) = first_literal(rest) {
         let content = &rest[start + wrapper.len()..];
-        let Some(end) = content.find(')') else {
+        let Some(end) = closing_bracket(content) else {
             break;
         };
         shortened.push_str(&rest[..start]);
@@ -78,6 +78,17 @@ pub(super) fn without_literal_types(name: &str) -> String {
     }
     shortened.push_str(rest);
     shortened
+}
+
+/// Finds the bracket after the literal with which `text` starts. A string may contain others.
+fn closing_bracket(text: &str) -> Option<usize> {
+    if let Some(string) = text.strip_prefix('"')
+        && let Some(length) = string.find("\")")
+    {
+        // The two quotes come before the bracket.
+        return Some(length + 2);
+    }
+    text.find(')')
 }
 
 /// Where the first literal of a name starts, and the text that opens it.
