@@ -86,6 +86,9 @@ fn anomaly_scores_and_forecasts_are_columns() {
     let sql = "SELECT forecast(level, 0) OVER (ORDER BY time) FROM tank";
     let error = engine.sql_blocking(sql).unwrap_err().to_string();
     assert!(error.contains("1 to 1000 rows ahead"), "{error}");
+    let sql = "SELECT forecast(level, NULL) OVER (ORDER BY time) FROM tank";
+    let error = engine.sql_blocking(sql).unwrap_err().to_string();
+    assert!(error.contains("rows ahead, not NULL"), "{error}");
 
     // At the end of all times there are no windows, and no endless search for them.
     let sql = "SELECT hop(to_timestamp_nanos(9223372036854775806), INTERVAL '1 day', INTERVAL '2 days') AS starts FROM tank LIMIT 1";
