@@ -113,9 +113,11 @@ impl PartitionEvaluator for ForecastEvaluator {
 
 /// How many steps a call looks ahead: its integer argument in the first row, or the default.
 fn horizon(arguments: &[ArrayRef]) -> Result<usize> {
-    let steps = match arguments.iter().find_map(|column| column.as_primitive_opt::<Int64Type>()) {
-        Some(column) if !column.is_empty() => column.value(0),
-        _ => DEFAULT_HORIZON,
+    let column = arguments.iter().find_map(|column| column.as_primitive_opt::<Int64Type>());
+    let steps = match column.and_then(|column| column.iter().next()) {
+        Some(Some(steps)) => steps,
+        Some(None) => return plan_err!("forecast looks 1 to {MAX_HORIZON} rows ahead, not NULL"),
+        None => DEFAULT_HORIZON,
     };
     if !(1..=MAX_HORIZON).contains(&steps) {
         return plan_err!("forecast looks 1 to {MAX_HORIZON} rows ahead, not {steps}");
