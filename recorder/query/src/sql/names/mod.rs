@@ -191,6 +191,15 @@ mod tests {
     }
 
     #[test]
+    fn a_subquery_is_resolved_alike_with_and_without_an_alias() {
+        let subquery = "(SELECT accel FROM (SELECT * FROM Pump))";
+        assert_eq!(
+            resolved(&format!("SELECT {subquery} FROM Pump")).split(" AS ").next(),
+            resolved(&format!("SELECT {subquery} AS a FROM Pump")).split(" AS ").next()
+        );
+    }
+
+    #[test]
     fn qualifiers_stay() {
         assert_eq!(
             resolved(r#"SELECT v.accel.x, v.position[0] FROM "plant/arm" v WHERE v.time > 1"#),
