@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Expr, Select, SelectItem, Statement, VisitMut, VisitorMut, visit_expressions,
+    Expr, Select, SelectItem, Statement, Value, VisitMut, VisitorMut, visit_expressions,
 };
 
 use super::lookup::{ColumnKind, PathContext, PathLookup, PathTarget, addresses};
@@ -60,7 +60,7 @@ impl ItemNamer<'_, '_> {
         let mut names = Vec::new();
         let mut taken: HashSet<String> = items.iter().filter_map(name_of).collect();
         for item in items {
-            let SelectItem::UnnamedExpr(expr) = &*item else { continue };
+            let SelectItem::UnnamedExpr(expr) = item else { continue };
             let name = if let Some(name) = self.name_within_element(expr, &taken) {
                 taken.insert(name.clone());
                 name
@@ -69,7 +69,9 @@ impl ItemNamer<'_, '_> {
             } else {
                 continue;
             };
-            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: quoted(&name) };
+            // The lookup knows each subquery by its address, so the expression must not be cloned.
+            let expr = std::mem::replace(expr, Expr::value(Value::Null));
+            *item = SelectItem::ExprWithAlias { expr, alias: quoted(&name) };
             names.push(name);
         }
         names
