@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::json;
-use tidewire_query::Engine;
+use tidewire_query::{Engine, ReadScope};
 use tidewire_store::{Store, TableName, Value};
 
 use super::{SECOND, at, expire, roll_up};
@@ -266,6 +266,21 @@ fn a_window_without_a_trace_is_an_estimate_but_its_last_value_holds() {
     plant.check(&[(&since(60), "40")]);
     assert_eq!(plant.notes(&since(60)), "");
     assert!(plant.notes(&since(0)).contains("estimates"));
+}
+
+#[test]
+fn a_streamed_result_has_each_note_once() {
+    let plant = Plant::new();
+    plant.meter("gateway", &[100.0, 7000.0, 101.0, 7002.0, 102.0, 7004.0]);
+    plant.write("gateway", "unit", (0..6).map(|row| (row * 60, Value::Integer(row % 2))));
+    let sql = "SELECT increase(kwh) FROM plant GROUP BY unit";
+
+    let notes = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let mut running = plant.engine.start(sql, &ReadScope::all()).await.unwrap();
+        while running.next().await.unwrap().is_some() {}
+        running.notes().join("\n")
+    });
+    assert_eq!(notes.matches("interleaved sources").count(), 1, "{notes}");
 }
 
 #[test]
