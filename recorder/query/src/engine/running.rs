@@ -189,7 +189,8 @@ impl ResultSender {
 
     async fn send_stream(self, mut execution: Execution, sql: &str) {
         let schema = public_schema(&execution.stream.schema(), &execution.column_names);
-        let notes = std::mem::take(&mut execution.notes);
+        // The execution keeps these notes, so that its last notes do not repeat them.
+        let notes = execution.notes.clone();
         let header = ResultHeader { schema: schema.clone(), notes, tags: execution.tags() };
         let _ = self.header.send(Ok(header));
 
