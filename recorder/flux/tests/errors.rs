@@ -93,6 +93,16 @@ fn errors_name_the_position_and_a_remedy() {
 }
 
 #[test]
+fn a_column_of_the_group_key_cannot_change_from_row_to_row() {
+    let plant = Plant::of("tank level=7 5\ntank level=9 65\n");
+    let grouped = r#"from(bucket: "plant") |> range(start: -1h) |> group(columns: ["_value"])"#;
+    for function in ["difference", "derivative", "cumulativeSum"] {
+        let error = plant.error(&format!("{grouped} |> {function}()"));
+        assert!(error.contains("`_value` is in the group key"), "{function}: {error}");
+    }
+}
+
+#[test]
 fn requests_are_json_with_a_text() {
     for (json, message) in [
         ("from(bucket: \"a\")", "application/vnd.flux"),
