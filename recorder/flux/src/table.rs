@@ -115,6 +115,15 @@ impl Column {
         Self { name: name.into(), kind, cells: Cells::Constant(value), is_key: true }
     }
 
+    /// Fails for a column of the group key, which the function at `position` must not replace.
+    pub fn reject_key(&self, position: QueryOffset) -> Result<()> {
+        if self.is_key {
+            let message = format!("`{}` is in the group key and has only one value", self.name);
+            return Err(Failure::new(position, message).help("group by other columns first"));
+        }
+        Ok(())
+    }
+
     fn memory_bytes(&self) -> usize {
         let Cells::Varying(values) = &self.cells else { return size_of::<Self>() };
         let mut bytes = size_of::<Self>() + size_of_val(&values[..]);

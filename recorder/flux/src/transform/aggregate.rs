@@ -69,10 +69,7 @@ impl Aggregator {
     /// Returns a table of one row, with the columns of the group key and the aggregate of `column`.
     pub(super) fn apply(self, table: &Table, column: &str, position: QueryOffset) -> Result<Table> {
         let input = &table.columns[table.require(column, position)?];
-        if input.is_key {
-            let message = format!("`{column}` is in the group key and has only one value");
-            return Err(Failure::new(position, message).help("group by other columns first"));
-        }
+        input.reject_key(position)?;
         let kind = self
             .result_kind(input.kind)
             .ok_or_else(|| self.unsupported_input(column, input.kind, position))?;

@@ -37,17 +37,17 @@ pub(super) fn fill(
         return Err(Failure::new(position, message).help("write 0.0 for 0 in a float column"));
     }
 
-    let may_have_nulls = column.cells.as_constant().is_none_or(Value::is_null);
-    if may_have_nulls {
-        let mut filled = Vec::with_capacity(table.row_count);
-        for row in 0..table.row_count {
-            let value = match column.cells.get(row) {
-                Value::Null => constant.or(filled.last()).unwrap_or(&Value::Null),
-                value => value,
-            };
-            filled.push(value.clone());
+    // A constant column stays constant, as it must if it is in the group key.
+    let values = match &mut column.cells {
+        Cells::Constant(value) => std::slice::from_mut(value),
+        Cells::Varying(values) => values,
+    };
+    let mut previous = &Value::Null;
+    for value in values {
+        if value.is_null() {
+            *value = constant.unwrap_or(previous).clone();
         }
-        column.cells = Cells::Varying(filled);
+        previous = value;
     }
     Ok(table)
 }
@@ -180,7 +180,8 @@ fn running_sums(column: &Column, row_count: usize) -> Vec<Value> {
     sums
 }
 
-/// Returns a column that must hold numbers, or `None` if the table lacks it.
+/// Returns a column that must hold numbers and be outside the group key, or `None` if the table
+/// lacks it.
 fn numeric_column<'t>(
     table: &'t mut Table,
     name: &str,
@@ -193,6 +194,7 @@ fn numeric_column<'t>(
         return Err(Failure::new(position, message)
             .help("filter for numbers: |> filter(fn: (r) => r._field == \"…\")"));
     }
+    column.reject_key(position)?;
     Ok(Some(column))
 }
 
