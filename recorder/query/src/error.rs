@@ -119,26 +119,35 @@ impl QueryError {
         Self::Store { dir: PathBuf::new(), source }
     }
 
-    /// The result is incomplete. Each report describes a part that is damaged or unavailable.
-    pub(crate) fn damaged(reports: &[String]) -> Self {
-        let listed = reports.join("\n  ");
-        // Data on other recorders is not damaged, and its report says where it is.
-        let is_remote = |report: &String| {
-            report.contains("on other recorders")
-                || report.contains("of the cluster is unavailable")
-        };
-        if reports.iter().all(is_remote) {
-            return Self::Plan(format!("missing in the result: {listed}"));
-        }
-        Self::Plan(format!(
-            "damaged, and missing in the result: {listed}\n  hint: `tidewire verify` says what to do"
-        ))
-    }
-
     pub(crate) fn unknown_table(name: &str, mut known: Vec<String>) -> Self {
         known.sort();
         let nearest = nearest(name, known.iter().map(String::as_str)).map(str::to_owned);
         Self::UnknownTable { name: name.to_owned(), nearest, known }
+    }
+}
+
+/// What a query has left out of its result.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MissingData {
+    /// A message for each part that is damaged or unavailable.
+    pub reports: Vec<String>,
+    /// Whether any part is damaged, and not merely on other recorders.
+    pub has_damage: bool,
+}
+
+impl MissingData {
+    /// Fails with an error that lists the reports, if there are any.
+    pub fn require_none(&self) -> Result<(), QueryError> {
+        if self.reports.is_empty() {
+            return Ok(());
+        }
+        let listed = self.reports.join("\n  ");
+        if !self.has_damage {
+            return Err(QueryError::Plan(format!("missing in the result: {listed}")));
+        }
+        Err(QueryError::Plan(format!(
+            "damaged, and missing in the result: {listed}\n  hint: `tidewire verify` says what to do"
+        )))
     }
 }
 

@@ -104,7 +104,7 @@ impl EngineState {
         let notes = [execution.notes.clone(), execution.last_notes()].concat();
         let table = Table::new(schema, batches, execution.column_names, notes);
         let open_ends = execution.diagnostics.open_ends().clone();
-        Ok((table.with_damaged(execution.diagnostics.damaged()), open_ends))
+        Ok((table.with_missing(execution.diagnostics.missing_data()), open_ends))
     }
 
     /// Starts a statement, and starts it again as long as another attempt may succeed.

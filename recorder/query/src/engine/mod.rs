@@ -212,10 +212,7 @@ impl Engine {
         let TableHandle { table, catalog } = self.table(topic)?;
         // No row was read yet, so a report means that the folder is a share of a cluster that does
         // not run.
-        let missing = catalog.diagnostics.damaged();
-        if !missing.is_empty() {
-            return Err(QueryError::damaged(&missing));
-        }
+        catalog.diagnostics.missing_data().require_none()?;
 
         let summary = table.summary().map_err(|error| self.state.store_error(error))?;
         summary.rows.map_err(|error| self.state.source_error(error))
@@ -349,10 +346,8 @@ impl Engine {
         out.write_all(&encoder.end()?)?;
 
         log_notes(&running.notes()[early_note_count..]);
-        match running.damaged() {
-            [] => Ok(rows),
-            damaged => Err(QueryError::damaged(damaged)),
-        }
+        running.missing_data().require_none()?;
+        Ok(rows)
     }
 
     /// Starts a statement on threads of its own, within a read scope. Rows are computed on demand,

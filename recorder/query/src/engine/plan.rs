@@ -186,7 +186,7 @@ impl EngineState {
             SqlStatement::ShowTables { .. } => {
                 catalog.require_all().map_err(failed)?;
                 let table = show_tables(&catalog.tables()).map_err(failed)?;
-                Ok(Some(table.with_damaged(catalog.diagnostics.damaged())))
+                Ok(Some(table.with_missing(catalog.diagnostics.missing_data())))
             }
             SqlStatement::ShowDatabases { .. } => {
                 catalog.require_all().map_err(failed)?;

@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::execute::{Execution, StartedQuery};
 use super::runtime::{IdleThreads, QueryThreads, is_last_task};
 use super::state::EngineState;
-use crate::error::QueryError;
+use crate::error::{MissingData, QueryError};
 use crate::output::Table;
 use crate::source::ReadScope;
 
@@ -47,7 +47,7 @@ pub struct Running {
     notes: Vec<String>,
     tags: Vec<String>,
     messages: mpsc::Receiver<Result<ResultMessage, QueryError>>,
-    damaged: Vec<String>,
+    missing: MissingData,
     /// The end or an error was received.
     is_finished: bool,
     /// Dropping the threads cancels the query. After a clean end they go back to the engine.
@@ -60,7 +60,7 @@ enum ResultMessage {
     /// The result is complete. The threads can be reused if no other task is left on them.
     End {
         notes: Vec<String>,
-        damaged: Vec<String>,
+        missing: MissingData,
         can_reuse_threads: bool,
     },
 }
@@ -100,7 +100,7 @@ impl Running {
             notes,
             tags,
             messages,
-            damaged: Vec::new(),
+            missing: MissingData::default(),
             is_finished: false,
             threads: Some(threads),
             idle_threads: Arc::downgrade(idle_threads),
@@ -136,9 +136,9 @@ impl Running {
         self.is_finished = !matches!(message, Ok(ResultMessage::Rows(_)));
         match message? {
             ResultMessage::Rows(batch) => Ok(Some(batch)),
-            ResultMessage::End { notes, damaged, can_reuse_threads } => {
+            ResultMessage::End { notes, missing, can_reuse_threads } => {
                 self.notes.extend(notes);
-                self.damaged = damaged;
+                self.missing = missing;
                 if can_reuse_threads
                     && let (Some(idle_threads), Some(threads)) =
                         (self.idle_threads.upgrade(), self.threads.take())
@@ -152,7 +152,11 @@ impl Running {
 
     /// The damaged parts that were skipped, each with file and offset. Complete after the last row.
     pub fn damaged(&self) -> &[String] {
-        &self.damaged
+        &self.missing.reports
+    }
+
+    pub(super) fn missing_data(&self) -> &MissingData {
+        &self.missing
     }
 }
 
@@ -181,7 +185,7 @@ impl ResultSender {
         }
         let end = ResultMessage::End {
             notes: Vec::new(),
-            damaged: table.damaged().to_vec(),
+            missing: table.missing_data().clone(),
             can_reuse_threads: true,
         };
         let _ = self.messages.send(Ok(end)).await;
@@ -208,10 +212,10 @@ impl ResultSender {
         }
 
         let notes = execution.last_notes();
-        let damaged = execution.diagnostics.damaged();
+        let missing = execution.diagnostics.missing_data();
         // Dropping the stream aborts its tasks, which must not count as running below.
         drop(execution);
-        let end = ResultMessage::End { notes, damaged, can_reuse_threads: is_last_task().await };
+        let end = ResultMessage::End { notes, missing, can_reuse_threads: is_last_task().await };
         let _ = self.messages.send(Ok(end)).await;
     }
 }

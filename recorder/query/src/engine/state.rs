@@ -103,7 +103,7 @@ impl EngineState {
             Ok(session) => Ok(Catalog::of_groups(session, scope)),
             Err(reason) => {
                 let catalog = self.local_catalog(scope)?;
-                catalog.diagnostics.report(format_args!("{missing} ({reason})"));
+                catalog.diagnostics.report_remote(format_args!("{missing} ({reason})"));
                 Ok(catalog)
             }
         }

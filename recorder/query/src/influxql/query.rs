@@ -34,7 +34,7 @@ pub(crate) fn query(
     if let Statement::Show(Show { what: Listing::Databases, .. }) = statement {
         catalog.require_all().map_err(QueryError::of_cluster)?;
         let databases = to_table(&database_list(catalog.databases()), Vec::new())?;
-        return Ok(databases.with_damaged(catalog.diagnostics.damaged()));
+        return Ok(databases.with_missing(catalog.diagnostics.missing_data()));
     }
 
     let statement = &*resolve_ros_names(&statement, &|name| catalog.ros_topic(name));
@@ -56,7 +56,7 @@ pub(crate) fn query(
         database.run(statement, &options, stop).map_err(|error| convert_error(error, memory))?;
     let mut notes = database.notes(result.series.is_empty());
     notes.extend(catalog.diagnostics.warnings());
-    Ok(to_table(&result, notes)?.with_damaged(catalog.diagnostics.damaged()))
+    Ok(to_table(&result, notes)?.with_missing(catalog.diagnostics.missing_data()))
 }
 
 /// Parses a text that must be a single statement, and must not modify anything.

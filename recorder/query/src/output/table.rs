@@ -27,7 +27,7 @@ use super::cell::{Cell, cell};
 use super::csv::CsvWriter;
 use super::json::JsonWriter;
 use super::text;
-use crate::error::QueryError;
+use crate::error::{MissingData, QueryError};
 
 /// A text format in which a [`Table`] can be written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub struct Table {
     batches: Vec<RecordBatch>,
     names: Vec<String>,
     notes: Vec<String>,
-    damaged: Vec<String>,
+    missing: MissingData,
 }
 
 impl Table {
@@ -71,7 +71,7 @@ impl Table {
         names: Vec<String>,
         notes: Vec<String>,
     ) -> Self {
-        Self { schema, batches, names, notes, damaged: Vec::new() }
+        Self { schema, batches, names, notes, missing: MissingData::default() }
     }
 
     /// The names of the columns, as they are shown.
@@ -95,7 +95,11 @@ impl Table {
 
     /// The damaged parts that were skipped, each with file and offset.
     pub fn damaged(&self) -> &[String] {
-        &self.damaged
+        &self.missing.reports
+    }
+
+    pub(crate) fn missing_data(&self) -> &MissingData {
+        &self.missing
     }
 
     /// Reads a result from an Arrow IPC stream.
@@ -113,13 +117,14 @@ impl Table {
         Ok(Self::new(schema, batches, names, notes))
     }
 
-    pub(crate) fn with_damaged(self, damaged: Vec<String>) -> Self {
-        Self { damaged, ..self }
+    pub(crate) fn with_missing(self, missing: MissingData) -> Self {
+        Self { missing, ..self }
     }
 
     /// The table, or an error that lists [`Table::damaged`] if that is not empty.
     pub fn whole(self) -> Result<Self, QueryError> {
-        if self.damaged.is_empty() { Ok(self) } else { Err(QueryError::damaged(&self.damaged)) }
+        self.missing.require_none()?;
+        Ok(self)
     }
 
     /// Keeps the rows for which `keep` is true. It gets the values of [`Table::rows`].

@@ -15,11 +15,14 @@ use tidewire_store::StoreError;
 use tidewire_table::TableError;
 
 use super::open_ends::OpenEnds;
+use crate::error::MissingData;
 
 #[derive(Debug, Default)]
 pub(crate) struct Diagnostics {
     /// A message for each part of the data that was skipped.
     damaged: Mutex<BTreeSet<String>>,
+    /// Whether any of these parts is damaged, and not merely on other recorders.
+    has_damage: AtomicBool,
     warnings: Mutex<BTreeSet<String>>,
     /// The readings without a successor, to which a continuous query has to come back.
     open_ends: Mutex<OpenEnds>,
@@ -51,23 +54,43 @@ impl Diagnostics {
             TableError::Io { path, source } if source.kind() == io::ErrorKind::NotConnected => {
                 self.unreachable.get_or_init(|| (path.clone(), source.to_string()));
             }
-            _ => self.report(error),
+            _ => self.report_damage(error),
         }
     }
 
-    /// Records that some data is missing from the result.
-    pub(crate) fn report(&self, message: impl Display) {
+    /// Records that the data which an error names is missing from the result.
+    pub(crate) fn report(&self, error: StoreError) {
+        match error {
+            StoreError::Away { .. } | StoreError::GroupUnavailable { .. } => {
+                self.report_remote(error)
+            }
+            _ => self.report_damage(error),
+        }
+    }
+
+    /// Records that some data is missing because it cannot be read.
+    pub(crate) fn report_damage(&self, message: impl Display) {
+        self.has_damage.store(true, Ordering::Release);
+        lock(&self.damaged).insert(message.to_string());
+    }
+
+    /// Records that some data is missing because it is on other recorders.
+    pub(crate) fn report_remote(&self, message: impl Display) {
         lock(&self.damaged).insert(message.to_string());
     }
 
     pub(crate) fn report_if_strict(&self, message: impl Display) {
         if self.is_strict {
-            self.report(message);
+            self.report_damage(message);
         }
     }
 
     pub(crate) fn damaged(&self) -> Vec<String> {
         lock(&self.damaged).iter().cloned().collect()
+    }
+
+    pub(crate) fn missing_data(&self) -> MissingData {
+        MissingData { reports: self.damaged(), has_damage: self.has_damage.load(Ordering::Acquire) }
     }
 
     pub(crate) fn warn(&self, message: String) {

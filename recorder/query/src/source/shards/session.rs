@@ -392,7 +392,7 @@ impl Session {
         Notes { damaged, warnings, of_tables }: Notes,
     ) {
         for what in damaged {
-            self.diagnostics.report(format_args!("{}: {what}", remote.address));
+            self.diagnostics.report_damage(format_args!("{}: {what}", remote.address));
         }
         for warning in warnings {
             self.diagnostics.warn(warning);
