@@ -25,7 +25,7 @@ use tidewire_influxql::{SourceError, Table};
 use super::pages;
 use crate::rollup::{self, WithRollups};
 use crate::source::shards::protocol::{
-    Call, Defined, Failure, Notes, Planned, Reply, SeriesList, SeriesRequest, Streamed, Summary,
+    Call, Defined, Failure, Notes, Planned, RemoteDamage, Reply, SeriesList, SeriesRequest, Streamed, Summary,
     Top, TopicCounts,
 };
 use crate::source::shards::{Connection, encode};
@@ -303,7 +303,7 @@ fn summary(table: &dyn TableSource) -> Reply<Summary> {
     let summary = table.summary().map_err(Failure::unavailable)?;
     Ok(Summary {
         type_name: summary.type_name,
-        rows: summary.rows.map_err(|error| error.to_string()),
+        rows: summary.rows.map_err(|error| RemoteDamage(error.to_string())),
         bytes: summary.bytes,
         times: summary.times,
         points: summary.points,

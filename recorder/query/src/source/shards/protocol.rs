@@ -128,13 +128,19 @@ pub(crate) struct TopicCounts {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Summary {
     pub type_name: Option<String>,
-    /// The row count, or the message of the damage that prevents counting.
-    pub rows: Result<u64, String>,
+    /// The row count, or the damage that prevents counting.
+    pub rows: Result<u64, RemoteDamage>,
     pub bytes: Option<u64>,
     pub times: Option<(i64, i64)>,
     pub points: Option<String>,
     pub was_written: bool,
 }
+
+/// Damage that a worker has met. It travels as its message alone.
+#[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
+#[error("{0}")]
+#[serde(transparent)]
+pub(crate) struct RemoteDamage(pub String);
 
 /// A scan that a worker keeps ready.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -19,7 +19,7 @@ use tidewire_store::rollups::{Coverage, Windows};
 use tidewire_store::{DATABASE, Rollup, StoreError, TableName};
 
 use super::conditions::of_filters;
-use super::protocol::{Call, Defined, SeriesRequest, Summary};
+use super::protocol::{Call, Defined, RemoteDamage, SeriesRequest, Summary};
 use super::scan::ShardScan;
 use super::series::{Locate, ShardSeries};
 use super::session::{RemoteSnapshot, Session};
@@ -291,7 +291,7 @@ impl TableSource for ShardedSource {
 
     fn summary(&self) -> Result<TableSummary, StoreError> {
         let shares = self.summaries()?;
-        let rows: Result<u64, String> = shares.iter().map(|share| share.rows.clone()).sum();
+        let rows: Result<u64, RemoteDamage> = shares.iter().map(|share| share.rows.clone()).sum();
         let times = shares.iter().filter_map(|share| share.times).reduce(Extent::span);
         let points =
             shares.iter().flat_map(|share| &share.points).flat_map(|list| list.split_whitespace());
