@@ -70,6 +70,24 @@ use crate::source::{Catalog, FieldTypeChanged, OpenStore, ReadScope};
 /// The prefix of a warning about damaged data that was skipped.
 pub const DAMAGE: &str = "the result lacks what is damaged: ";
 
+/// The result of [`Influx::run_past_damage`], which may lack data.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct PartialResult {
+    /// The rows, and the warnings that are not about missing data.
+    pub result: QueryResult,
+    /// A warning for each part that is damaged or unavailable. Without any, the result is whole.
+    pub damage_warnings: Vec<String>,
+}
+
+impl PartialResult {
+    /// The result with all warnings, those about missing data first.
+    pub fn with_all_warnings(mut self) -> QueryResult {
+        self.result.warnings.splice(..0, self.damage_warnings);
+        self.result
+    }
+}
+
 /// Runs InfluxQL on a store that this process has open.
 #[derive(Clone, Debug)]
 pub struct Influx {
@@ -109,10 +127,25 @@ impl Influx {
         scope: &ReadScope,
         stop: &Stop<'_>,
     ) -> Result<QueryResult, QueryError> {
+        Ok(self.run_past_damage(statement, database, options, scope, stop)?.with_all_warnings())
+    }
+
+    /// Works like [`Influx::run_for`], but keeps the warnings about missing data apart.
+    ///
+    /// # Errors
+    /// It fails like [`Influx::run_for`].
+    pub fn run_past_damage(
+        &self,
+        statement: &Statement,
+        database: Option<&str>,
+        options: &Options,
+        scope: &ReadScope,
+        stop: &Stop<'_>,
+    ) -> Result<PartialResult, QueryError> {
         let database = statement.database().or(database).unwrap_or(DATABASE);
         if statement.is_change() {
             change::apply(&self.open, statement, database, scope, options)?;
-            return Ok(QueryResult::default());
+            return Ok(PartialResult::default());
         }
 
         let mut attempt = Attempt::first();
@@ -214,7 +247,7 @@ impl Influx {
         options: &Options,
         scope: &ReadScope,
         stop: &Stop<'_>,
-    ) -> Result<QueryResult, QueryError> {
+    ) -> Result<PartialResult, QueryError> {
         let statement = &*resolve_ros_names(statement, &|name| match &sharded {
             // Only the default database has topics.
             Some(_) if database != DATABASE => None,
@@ -239,9 +272,10 @@ impl Influx {
 
         let diagnostics = &catalog.diagnostics;
         diagnostics.check().map_err(|error| QueryError::Read(error.into()))?;
-        result.warnings.extend(diagnostics.damaged().iter().map(|what| format!("{DAMAGE}{what}")));
         result.warnings.extend(diagnostics.warnings());
-        Ok(result)
+        let damage_warnings =
+            diagnostics.damaged().iter().map(|what| format!("{DAMAGE}{what}")).collect();
+        Ok(PartialResult { result, damage_warnings })
     }
 }
 

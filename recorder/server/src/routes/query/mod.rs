@@ -17,7 +17,7 @@ use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::Effect;
 use tidewire_influxql::{QueryError, Statement, parse_with};
 use tidewire_query::ReadScope;
-use tidewire_query::influxql::{DAMAGE, Stopped};
+use tidewire_query::influxql::{PartialResult, Stopped};
 
 use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, PerRequest, Permission};
@@ -174,7 +174,7 @@ impl InfluxQlJob {
         if is_cancelled() {
             return Err(QueryError::Read(Stopped.into()));
         }
-        let result = self.context.influx.run_for(
+        let result = self.context.influx.run_past_damage(
             statement,
             self.database.as_deref(),
             &budget.options(),
@@ -187,10 +187,10 @@ impl InfluxQlJob {
 
 /// Most clients ignore the warnings of a result, so missing data is an error unless the client has
 /// allowed it.
-fn require_whole(result: QueryResult, scope: &ReadScope) -> Result<QueryResult, QueryError> {
-    match result.warnings.iter().find(|warning| warning.starts_with(DAMAGE)) {
+fn require_whole(result: PartialResult, scope: &ReadScope) -> Result<QueryResult, QueryError> {
+    match result.damage_warnings.first() {
         Some(damage) if !scope.is_partial() => Err(QueryError::Read(damage.as_str().into())),
-        _ => Ok(result),
+        _ => Ok(result.with_all_warnings()),
     }
 }
 

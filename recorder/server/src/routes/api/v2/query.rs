@@ -12,7 +12,7 @@ use tidewire_flux::{FluxError, Options, Request as FluxRequest};
 use tidewire_influxql::QueryError;
 use tidewire_influxql::statement::Statement;
 use tidewire_query::ReadScope;
-use tidewire_query::influxql::{DAMAGE, Stopped};
+use tidewire_query::influxql::{PartialResult, Stopped};
 use tokio::sync::{mpsc, oneshot};
 
 use super::result_writer::ResultWriter;
@@ -129,11 +129,15 @@ impl FluxJob {
         let is_cancelled = || cancellation.is_cancelled();
         let mut run_statement = |statement: &Statement, database: &str| {
             let database = (!database.is_empty()).then_some(database);
-            let result =
-                context.influx.run_for(statement, database, &options, &scope, &is_cancelled)?;
+            let influx = &context.influx;
+            let PartialResult { result, damage_warnings, .. } =
+                influx.run_past_damage(statement, database, &options, &scope, &is_cancelled)?;
             let mut notes = notes.lock();
+            for warning in &damage_warnings {
+                notes.add_damage(warning, scope.is_partial())?;
+            }
             for warning in &result.warnings {
-                notes.add(warning, scope.is_partial())?;
+                notes.add(warning);
             }
             Ok(result)
         };
@@ -151,20 +155,23 @@ struct HeaderNotes {
 }
 
 impl HeaderNotes {
-    /// Missing data is an error, unless the client allows a partial result and the header can still
-    /// name it.
-    fn add(&mut self, warning: &String, is_partial: bool) -> Result<(), QueryError> {
-        if self.warnings.contains(warning) {
-            return Ok(());
-        }
-        let fits = self.warnings.len() < MAX_NOTES;
-        let may_lack_data = is_partial && fits && !self.are_sent;
-        if warning.starts_with(DAMAGE) && !may_lack_data {
-            return Err(QueryError::Read(warning.as_str().into()));
-        }
-        if fits {
+    fn has_room(&self) -> bool {
+        self.warnings.len() < MAX_NOTES
+    }
+
+    fn add(&mut self, warning: &String) {
+        if self.has_room() && !self.warnings.contains(warning) {
             self.warnings.push(warning.clone());
         }
+    }
+
+    /// Missing data is an error, unless the client allows a partial result and the header names it.
+    fn add_damage(&mut self, warning: &String, is_partial: bool) -> Result<(), QueryError> {
+        let may_lack_data = is_partial && self.has_room() && !self.are_sent;
+        if !may_lack_data && !self.warnings.contains(warning) {
+            return Err(QueryError::Read(warning.as_str().into()));
+        }
+        self.add(warning);
         Ok(())
     }
 }
