@@ -5,6 +5,7 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
+use rustls::{CertificateError, InvalidMessage};
 use ureq::http::header::{HeaderName, LOCATION, RETRY_AFTER};
 use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -101,22 +102,39 @@ pub(super) fn explain(error: &ureq::Error) -> String {
                  NO_PROXY"
             )
         }
-        other => with_tls_remedy(&other.to_string()),
+        other => match tls_cause(other).and_then(tls_remedy) {
+            Some(remedy) => format!("{other}; {remedy}"),
+            None => other.to_string(),
+        },
     }
 }
 
-/// Appends a remedy to the message of a connection error, if it names a common mistake with TLS.
-fn with_tls_remedy(error: &str) -> String {
-    let remedy = if error.contains("UnknownIssuer") {
-        "; name the file with the certificate of its issuer (--ca-file)"
-    } else if error.contains("InvalidContentType") {
-        "; it does not speak HTTPS: write http://"
-    } else if error.contains("CaUsedAsEndEntity") {
-        "; it is a CA certificate: create one with basicConstraints=critical,CA:FALSE"
-    } else {
-        ""
-    };
-    format!("{error}{remedy}")
+fn tls_cause(error: &ureq::Error) -> Option<&rustls::Error> {
+    match error {
+        ureq::Error::Rustls(cause) => Some(cause),
+        // A failed handshake arrives as an error of the stream.
+        ureq::Error::Io(error) => error.get_ref()?.downcast_ref(),
+        _ => None,
+    }
+}
+
+/// The remedy for a common mistake with TLS.
+fn tls_remedy(error: &rustls::Error) -> Option<&'static str> {
+    match error {
+        rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
+            Some("name the file with the certificate of its issuer (--ca-file)")
+        }
+        rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
+            Some("it does not speak HTTPS: write http://")
+        }
+        // rustls has no variant for this, and does not export the type of its verifier's errors.
+        rustls::Error::InvalidCertificate(CertificateError::Other(_))
+            if error.to_string().contains("CaUsedAsEndEntity") =>
+        {
+            Some("it is a CA certificate: create one with basicConstraints=critical,CA:FALSE")
+        }
+        _ => None,
+    }
 }
 
 #[cfg(test)]
