@@ -4,7 +4,7 @@
 //! example, `derivative(mean(v))` is the transformation `Derivative` over a leaf that reads `v`
 //! with the [`Aggregate`] `Mean`. In `derivative(v)`, the leaf has no aggregate.
 
-use crate::statement::{Expr, Literal, Name};
+use crate::statement::{Expr, Literal, Name, Type};
 
 /// An aggregate or selector over the rows of a window.
 #[derive(Clone, Debug, PartialEq)]
@@ -63,13 +63,22 @@ impl Aggregate {
             "spread" => Self::Spread,
             "stddev" => Self::Stddev,
             "sum" => Self::Sum,
-            "top" | "bottom" => {
-                let count = count_argument(args.last()).unwrap_or(1);
-                let partition_by = args.iter().skip(1).filter_map(Expr::as_name).map(bare_index);
-                Self::TopN { greatest: name == "top", count, partition_by: partition_by.collect() }
-            }
+            "top" | "bottom" => Self::top_n(name == "top", args, bare_index),
             _ => return None,
         })
+    }
+
+    /// As in InfluxDB, only tags partition the rows. So with a field `w`, `top(v, w, 3)` has a single
+    /// partition, and selects one row.
+    fn top_n(greatest: bool, args: &[Expr], bare_index: impl Fn(&Name) -> usize) -> Self {
+        let names: Vec<&Name> = args.iter().skip(1).filter_map(Expr::as_name).collect();
+        let is_field = |name: &Name| matches!(name.kind, Some(Type::As(_)));
+        let tags = names.iter().copied().filter(|name| !is_field(name));
+        let partition_by: Vec<usize> = tags.map(bare_index).collect();
+
+        let has_one_partition = !names.is_empty() && partition_by.is_empty();
+        let count = if has_one_partition { 1 } else { count_argument(args.last()).unwrap_or(1) };
+        Self::TopN { greatest, count, partition_by }
     }
 
     /// Whether it selects rows, whose other columns can then be selected with it.

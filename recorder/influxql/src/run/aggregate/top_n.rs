@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 
 use crate::run::aggregate::number::CellNumber;
 use crate::run::aggregate::{Accumulator, Point, WindowRows, window_state};
-use crate::value::Value;
+use crate::run::bind::Binding;
 
 /// The best rows of each window.
 pub(super) struct TopNAccumulator<T> {
@@ -16,8 +16,7 @@ pub(super) struct TopNAccumulator<T> {
     count: usize,
     /// The tags that partition the rows, as indices into [`Point::auxiliary`].
     partition_by: Vec<usize>,
-    /// Without partitions, a window has its `count` best rows so far, the best first. With
-    /// partitions, it has the best row of each series.
+    /// Each window has its `count` best rows so far, the best first, and at most one of a partition.
     windows: Vec<Vec<CandidateRow<T>>>,
     /// The number of candidates in all windows together.
     held_rows: usize,
@@ -26,13 +25,12 @@ pub(super) struct TopNAccumulator<T> {
 #[derive(Clone)]
 struct CandidateRow<T> {
     value: T,
-    series: usize,
     point: Point,
 }
 
 impl<T> CandidateRow<T> {
     fn new(value: T, rows: &WindowRows<'_>, row: usize) -> Self {
-        Self { value, series: rows.chunk.series, point: rows.to_point(row) }
+        Self { value, point: rows.to_point(row) }
     }
 }
 
@@ -50,9 +48,12 @@ impl<T: CellNumber> TopNAccumulator<T> {
     /// Compares a candidate with another row. The better one is less, and among equal values that
     /// is the earlier.
     fn compare(&self, candidate: &CandidateRow<T>, value: T, time: i64) -> Ordering {
-        let ascending = candidate.value.order(&value);
-        let by_value = if self.greatest { ascending.reverse() } else { ascending };
-        by_value.then(candidate.point.time.cmp(&time))
+        self.compare_values(candidate.value, value).then(candidate.point.time.cmp(&time))
+    }
+
+    fn compare_values(&self, a: T, b: T) -> Ordering {
+        let ascending = a.order(&b);
+        if self.greatest { ascending.reverse() } else { ascending }
     }
 
     fn keep_best_rows(
@@ -75,38 +76,61 @@ impl<T: CellNumber> TopNAccumulator<T> {
         }
     }
 
-    fn keep_best_of_series(
+    fn keep_best_of_partitions(
         &self,
         candidates: &mut Vec<CandidateRow<T>>,
         cells: &[T],
         rows: &WindowRows<'_>,
     ) {
-        for row in rows.present() {
-            let value = cells[row];
-            // Series are scanned one after the other, so only the last candidate can be of this
-            // one.
-            match candidates.last_mut() {
-                Some(best) if best.series == rows.chunk.series => {
-                    if self.compare(best, value, rows.chunk.times[row]).is_gt() {
-                        *best = CandidateRow::new(value, rows, row);
-                    }
-                }
-                _ => candidates.push(CandidateRow::new(value, rows, row)),
+        // A tag that a subquery selects is a column, whose value can differ from row to row.
+        let has_several_partitions = self.partition_by.iter().any(|index| {
+            let read = rows.auxiliary_reads[*index];
+            matches!(rows.chunk.bound.bindings[read], Binding::Field { .. })
+        });
+        if has_several_partitions {
+            for row in rows.present() {
+                self.offer(candidates, cells[row], rows, row);
             }
+            return;
+        }
+
+        let times = rows.chunk.times;
+        let best_row = rows
+            .present()
+            .min_by(|&a, &b| self.compare_values(cells[a], cells[b]).then(times[a].cmp(&times[b])));
+        if let Some(row) = best_row {
+            self.offer(candidates, cells[row], rows, row);
         }
     }
 
-    fn keep_first_of_each_partition(&self, candidates: &mut Vec<CandidateRow<T>>) {
-        let mut seen_keys: Vec<Vec<Value>> = Vec::new();
-        candidates.retain(|candidate| {
-            let columns = &candidate.point.auxiliary;
-            let key = self.partition_by.iter().map(|index| columns[*index].clone()).collect();
-            let is_new = !seen_keys.contains(&key);
-            if is_new {
-                seen_keys.push(key);
+    /// Adds a row, unless it ranks too low or its partition has a better one.
+    fn offer(
+        &self,
+        candidates: &mut Vec<CandidateRow<T>>,
+        value: T,
+        rows: &WindowRows<'_>,
+        row: usize,
+    ) {
+        let time = rows.chunk.times[row];
+        let rank = candidates.partition_point(|other| self.compare(other, value, time).is_le());
+        if rank >= self.count {
+            return;
+        }
+
+        let candidate = CandidateRow::new(value, rows, row);
+        let rival = candidates.iter().position(|other| self.share_partition(other, &candidate));
+        if let Some(rival_rank) = rival {
+            if rival_rank < rank {
+                return;
             }
-            is_new
-        });
+            candidates.remove(rival_rank);
+        }
+        candidates.insert(rank, candidate);
+        candidates.truncate(self.count);
+    }
+
+    fn share_partition(&self, a: &CandidateRow<T>, b: &CandidateRow<T>) -> bool {
+        self.partition_by.iter().all(|&index| a.point.auxiliary[index] == b.point.auxiliary[index])
     }
 }
 
@@ -122,7 +146,7 @@ impl<T: CellNumber> Accumulator for TopNAccumulator<T> {
         if self.partition_by.is_empty() {
             self.keep_best_rows(&mut candidates, cells, rows);
         } else {
-            self.keep_best_of_series(&mut candidates, cells, rows);
+            self.keep_best_of_partitions(&mut candidates, cells, rows);
         }
         self.held_rows += candidates.len();
         self.windows[window] = candidates;
@@ -133,12 +157,7 @@ impl<T: CellNumber> Accumulator for TopNAccumulator<T> {
     }
 
     fn finish_window(&mut self, window: usize, _start: i64, out: &mut Vec<Point>) {
-        let Some(mut candidates) = self.windows.get_mut(window).map(std::mem::take) else { return };
-        candidates.sort_by(|a, b| self.compare(a, b.value, b.point.time));
-        if !self.partition_by.is_empty() {
-            self.keep_first_of_each_partition(&mut candidates);
-            candidates.truncate(self.count);
-        }
+        let Some(candidates) = self.windows.get_mut(window).map(std::mem::take) else { return };
 
         // The result has the winners in time order.
         let first_new = out.len();
