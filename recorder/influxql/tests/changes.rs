@@ -82,6 +82,21 @@ fn deleting_finds_series_and_times() {
 }
 
 #[test]
+fn a_formula_of_tags_selects_no_series() {
+    let mut server = Server::new(7, false);
+    server.write("autogen", "m,a=x,b=y v=1 1\nm,a=y,b=x v=2 2", "s");
+    for text in [
+        "SHOW SERIES WHERE a > b",
+        "SHOW MEASUREMENTS WHERE a + 1 = 2",
+        "DROP SERIES FROM m WHERE a > b OR a = 'y'",
+    ] {
+        let (_, response) = server.request(text, "", "s");
+        let error = response["results"][0]["error"].to_string();
+        assert!(error.contains("comparisons of tags with strings"), "{text}: {response}");
+    }
+}
+
+#[test]
 fn unsigned_numbers_are_numbers() {
     let mut server = Server::new(7, false);
     server.write("autogen", "m a=18446744073709551615u,b=1i 1\nm a=2u,b=3i 2\nm a=7u,b=-9i 3", "n");
