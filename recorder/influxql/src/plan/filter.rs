@@ -86,6 +86,14 @@ impl Filter {
         }
     }
 
+    /// Whether any part is a formula, which only rows can decide.
+    pub fn has_formula(&self) -> bool {
+        match self {
+            Self::And(parts) | Self::Or(parts) => parts.iter().any(Self::has_formula),
+            other => matches!(other, Self::Formula { .. }),
+        }
+    }
+
     fn row_by_row(expr: &Expr, reads: &mut IndexSet<ColumnRead>) -> Self {
         let mut used_reads = Vec::new();
         let formula = Formula::compile(expr, &mut |name| {

@@ -64,6 +64,13 @@ impl SeriesPredicate {
 
         let mut reads = IndexSet::new();
         let filter = Filter::new(Some(&as_tags(condition)), &mut reads);
+        if filter.has_formula() {
+            return Err(QueryError::new(
+                "series are selected by comparisons of tags with strings",
+                "write host = 'a', host != 'a' or host =~ /a/",
+            ));
+        }
+
         let bound = BoundTable::stored(table, &Vec::from_iter(reads));
         let alive = table.alive();
         let candidates = filter.candidates(&bound).into_iter().map(|candidate| candidate.series);
