@@ -22,7 +22,7 @@ use crate::error::{QueryOffset, Result};
 use crate::table::{Cells, Column, ColumnKind, Table};
 use crate::transform::{ColumnSelection, Transform};
 
-type Names = BTreeSet<Arc<str>>;
+type ListedNames = BTreeSet<Arc<str>>;
 
 #[derive(Clone, Copy)]
 pub(super) enum ListKind<'a> {
@@ -89,7 +89,7 @@ impl StreamReader<'_, '_> {
         &mut self,
         spec: &ReadSpec<'_>,
         kind: ListKind<'_>,
-    ) -> Result<Option<Names>> {
+    ) -> Result<Option<ListedNames>> {
         let listing = match kind {
             ListKind::KeyNames | ListKind::ValuesOf("") => Listing::TagKeys,
             ListKind::ValuesOf("_field") => Listing::FieldKeys,
@@ -98,7 +98,7 @@ impl StreamReader<'_, '_> {
         };
         let allows_conditions = !matches!(listing, Listing::FieldKeys | Listing::Measurements);
 
-        let mut names = Names::new();
+        let mut names = ListedNames::new();
         let mut groups: Vec<ShowGroup> = Vec::new();
         for MeasurementFields { measurement, fields } in self.list_fields(spec)? {
             let Some(conjuncts) = spec.conjuncts(&measurement, None)? else { continue };
@@ -135,7 +135,7 @@ impl StreamReader<'_, '_> {
         spec: &ReadSpec<'_>,
         listing: Listing,
         group: ShowGroup,
-        names: &mut Names,
+        names: &mut ListedNames,
     ) -> Result<()> {
         let is_whole_database = spec.filters.is_empty() && spec.policy.is_none();
         let from = if is_whole_database { Vec::new() } else { group.measurements };
@@ -150,9 +150,9 @@ impl StreamReader<'_, '_> {
     }
 
     /// Lists from the group keys of the series that have matching rows.
-    fn list_from_series(&mut self, spec: &ReadSpec<'_>, kind: ListKind<'_>) -> Result<Names> {
+    fn list_from_series(&mut self, spec: &ReadSpec<'_>, kind: ListKind<'_>) -> Result<ListedNames> {
         let position = spec.filters.first().map_or(QueryOffset::new(0), |filter| filter.position);
-        let mut names = Names::new();
+        let mut names = ListedNames::new();
         for set in self.choose_fields(spec)? {
             // A count shows which series have rows, unless a filter must see the rows in memory.
             let mode =
@@ -187,7 +187,7 @@ fn tag_conditions(conjuncts: &[Conjunct]) -> Option<Vec<Expr>> {
 }
 
 /// Surrounds the names of tags with the keys that every series has, in InfluxDB's order.
-fn with_standard_keys(mut names: Names) -> Vec<Value> {
+fn with_standard_keys(mut names: ListedNames) -> Vec<Value> {
     const LEADING: [&str; 3] = ["_start", "_stop", "_measurement"];
     const TRAILING: &str = "_field";
 

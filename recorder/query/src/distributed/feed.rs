@@ -18,7 +18,7 @@ use tidewire_store::{Feed, FeedEvent, Store, TopicMeta};
 use tidewire_table::{Registry, wire};
 
 use crate::source::shards::Groups;
-use crate::source::shards::protocol::{Change, ChangedSample, Reply, Request};
+use crate::source::shards::protocol::{ChangedSample, FeedChange, WorkerReply, WorkerRequest};
 
 /// The longest that the commits of other groups, and a change of the map, go unnoticed.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -224,9 +224,9 @@ impl GroupFollower {
     /// Queues the commits of one recorder until it fails or refuses, or the subscription ends.
     fn follow(&self, address: &str) -> io::Result<()> {
         let is_unsubscribed = &|| self.is_unsubscribed();
-        let request = Request::Changes { group: self.group };
+        let request = WorkerRequest::Changes { group: self.group };
         let (mut reply, mut link) =
-            self.groups.ask::<Reply<Vec<Change>>>(address, &request, is_unsubscribed)?;
+            self.groups.ask::<WorkerReply<Vec<FeedChange>>>(address, &request, is_unsubscribed)?;
         if reply.is_ok() {
             self.set_connected(true);
             self.mark_tried();
@@ -255,22 +255,22 @@ impl GroupFollower {
     /// index.
     fn decode(
         &self,
-        changes: Vec<Change>,
+        changes: Vec<FeedChange>,
         registry: &Registry,
         topics: &mut Vec<Arc<TopicMeta>>,
     ) -> io::Result<Vec<FeedEvent>> {
         let mut events = Vec::new();
         for change in changes {
             match change {
-                Change::Rows(bytes) => {
+                FeedChange::Rows(bytes) => {
                     let runs = wire::get(&bytes, registry).map_err(io::Error::other)?.into_iter();
                     events.extend(runs.map(|(table, run)| FeedEvent::Rows(table, run.into())));
                 }
-                Change::Topic(json) => topics.push(Arc::new(serde_json::from_str(&json)?)),
-                Change::Sample(sample) => {
+                FeedChange::Topic(json) => topics.push(Arc::new(serde_json::from_str(&json)?)),
+                FeedChange::Sample(sample) => {
                     events.push(decode_sample(sample, topics).ok_or(io::ErrorKind::InvalidData)?)
                 }
-                Change::Lost(count) => {
+                FeedChange::Lost(count) => {
                     self.lost.fetch_add(count, Ordering::Relaxed);
                 }
             }

@@ -28,8 +28,8 @@ use super::nodes::RecordersExec;
 use super::rule::{aggregated_scan, estimated_rows, on_recorders};
 use super::session::{distributed_session, session_with_rule};
 use super::tasks::{TaskCodec, TasksExec, route_tasks, split_tasks};
-use crate::source::shards::Session;
-use crate::source::shards::protocol::Request;
+use crate::source::shards::ClusterSession;
+use crate::source::shards::protocol::WorkerRequest;
 use crate::sql::{ScanExec, buffer_start, limits};
 
 /// Sending fewer rows than this is faster than starting tasks.
@@ -39,7 +39,7 @@ const MIN_ROWS: u64 = 8192;
 pub async fn run_in_groups(
     context: &SessionContext,
     logical: &LogicalPlan,
-    session: &Arc<Session>,
+    session: &Arc<ClusterSession>,
 ) -> Result<SendableRecordBatchStream> {
     let local = context.state();
     let state = session_with_rule(&local, Arc::new(AggregateInGroups));
@@ -61,12 +61,12 @@ async fn run_tasks(
     local: SessionState,
     logical: &LogicalPlan,
     plan: Arc<dyn ExecutionPlan>,
-    session: Arc<Session>,
+    session: Arc<ClusterSession>,
 ) -> Result<SendableRecordBatchStream> {
     let groups = session.groups.clone();
     let connect = move |address: &str| {
         let mut connection = groups.connect(address)?;
-        connection.send(&Request::Tasks)?;
+        connection.send(&WorkerRequest::Tasks)?;
         Ok(connection.into_stream())
     };
     let workers = worker_urls(&session.addresses())?;
@@ -89,7 +89,7 @@ async fn run_tasks(
 /// that fails, the stream ends with the error.
 fn then_collect_notes(
     rows: SendableRecordBatchStream,
-    session: Arc<Session>,
+    session: Arc<ClusterSession>,
 ) -> SendableRecordBatchStream {
     let notes = stream::once(async move {
         spawn_blocking(move || session.collect_notes()).await.map_err(external)?.map_err(external)

@@ -18,7 +18,7 @@ use crate::error::QueryError;
 use crate::output::Table;
 use crate::rollup::UseRollups;
 use crate::source::shards::Attempt;
-use crate::source::{Catalog, Diagnostics, OpenEnds, ReadScope, Role, TableSource};
+use crate::source::{Catalog, ColumnRole, Diagnostics, OpenEnds, ReadScope, TableSource};
 use crate::sql::limits::Restart;
 use crate::sql::{
     asof, batch_bytes, buffer_start, column_names, decimals, events, limits, lists, series, wide,
@@ -49,7 +49,7 @@ impl Execution {
     /// The tags of the tables that it reads.
     pub fn tags(&self) -> Vec<String> {
         let mut tags: Vec<String> =
-            self.tables.iter().flat_map(|table| table.columns_with(Role::Tag)).collect();
+            self.tables.iter().flat_map(|table| table.columns_with(ColumnRole::Tag)).collect();
         tags.dedup();
         tags
     }
@@ -250,7 +250,7 @@ fn plan_series_functions(
         has_interleaved_sources,
         may_find_sources: false.into(),
     };
-    let plan = series::fill(plan, &context)?;
+    let plan = series::expand_aggregates(plan, &context)?;
     Ok((plan, context.may_find_sources.get()))
 }
 

@@ -26,7 +26,7 @@ use crate::rollup::UseRollups;
 use crate::source::lists::list_type;
 use crate::source::shards::Attempt;
 use crate::source::{Catalog, ReadScope, TableSource};
-use crate::sql::names::{Resolved, TableColumns};
+use crate::sql::names::{ResolvedNames, TableColumns};
 use crate::sql::pattern::PatternTable;
 use crate::sql::wide::{self, Aliases, Bundles};
 use crate::sql::{limits, lists, names, rewrite, show_databases, show_tables, syntax, temporal};
@@ -226,7 +226,7 @@ fn translate_dialect(
     statement: &mut Statement,
     notes: &mut Vec<String>,
 ) -> Result<bool, QueryError> {
-    let Some(ast) = names::inner(statement) else { return Ok(false) };
+    let Some(ast) = names::syntax_tree(statement) else { return Ok(false) };
     names::unqualify_functions(ast);
     rewrite::translate(ast)?;
     temporal::prepare(ast)?;
@@ -240,7 +240,7 @@ fn resolve_names(
     listed_schema: &str,
     opened: &[Arc<dyn TableSource>],
     patterns: &[PatternTable],
-) -> Resolved {
+) -> ResolvedNames {
     let mut table_names = Cow::Borrowed(known_tables);
     for table in patterns {
         table_names.to_mut().push(table.pattern.clone());

@@ -19,7 +19,7 @@ use crate::error::{QueryError, verb};
 use crate::source::{Catalog, TableSource};
 use crate::sql::pattern::{self, PatternTable};
 use crate::sql::wide::Bundles;
-use crate::sql::{Provider, decimals, lists, names, show_columns, syntax, workarounds};
+use crate::sql::{SourceProvider, decimals, lists, names, show_columns, syntax, workarounds};
 
 /// What is known of one statement before it is planned.
 pub(super) struct StatementPlanner<'a> {
@@ -55,11 +55,11 @@ impl StatementPlanner<'_> {
         let failed = |error| self.query_error(error);
         self.register_tables(session, bundles).map_err(failed)?;
 
-        let decimal_origin =
-            names::inner(&mut statement).and_then(|ast| decimals::prepare(ast, self.has_decimals));
+        let decimal_origin = names::syntax_tree(&mut statement)
+            .and_then(|ast| decimals::prepare(ast, self.has_decimals));
         if self.has_lists {
             lists::accept_text(session).map_err(failed)?;
-            if let Some(ast) = names::inner(&mut statement) {
+            if let Some(ast) = names::syntax_tree(&mut statement) {
                 lists::wrap_operands(ast);
             }
         }
@@ -92,7 +92,7 @@ impl StatementPlanner<'_> {
         statement: &mut Statement,
         session: &SessionState,
     ) -> Result<(), QueryError> {
-        let Some(ast) = names::inner(statement) else { return Ok(()) };
+        let Some(ast) = names::syntax_tree(statement) else { return Ok(()) };
         crate::sql::settle_frames(ast)?;
         show_columns::escape_table(ast);
         workarounds::merge_join_keys(ast, session, self.hidden)
@@ -122,7 +122,7 @@ impl StatementPlanner<'_> {
         bundles: &Bundles,
     ) -> Result<(), DataFusionError> {
         for table in self.tables {
-            let provider = Provider::bundled(table.clone(), self.hidden, bundles);
+            let provider = SourceProvider::bundled(table.clone(), self.hidden, bundles);
             let schema = session.schema_for_ref(TableReference::bare(table.name()))?;
             schema.register_table(table.name().to_owned(), Arc::new(provider))?;
         }

@@ -14,7 +14,7 @@ use super::Engine;
 use crate::error::QueryError;
 use crate::output::JSON_MARK;
 use crate::source::lists::{counts_from_zero, list_type};
-use crate::source::{Catalog, ReadScope, Role, TableId, TableSource};
+use crate::source::{Catalog, ColumnRole, ReadScope, TableId, TableSource};
 
 /// The extent of a row table costs a look into its files, or a call to each group. Tables after
 /// this time get none.
@@ -132,8 +132,8 @@ fn describe(
     for (index, column) in source.schema().fields().iter().enumerate() {
         let name = column.name().clone();
         match source.role_at(index) {
-            Role::Time => {}
-            role if role == Role::Tag || keys.contains(&name) => schema.tags.push(name),
+            ColumnRole::Time => {}
+            role if role == ColumnRole::Tag || keys.contains(&name) => schema.tags.push(name),
             _ if has_fields => {
                 let unit = column.metadata().get("unit").cloned();
                 schema.fields.push(FieldSchema { name, kind: kind_name(column), unit });

@@ -14,7 +14,7 @@ use tidewire_store::replication::shards::{self, Share};
 use crate::distributed::Coordinator;
 use crate::error::QueryError;
 use crate::rollup;
-use crate::source::shards::{Attempt, Groups, Session};
+use crate::source::shards::{Attempt, ClusterSession, Groups};
 use crate::source::{Catalog, ReadScope, ReaderPool, SqlNameCache};
 use crate::sql::{MemoryBudget, Sessions, Shortcut};
 
@@ -81,7 +81,7 @@ impl EngineState {
         attempt: &Arc<Attempt>,
     ) -> Result<Catalog, QueryError> {
         let Some(groups) = self.pool.groups.get() else { return self.local_catalog(scope) };
-        match Session::start(groups, attempt, scope.is_partial()) {
+        match ClusterSession::start(groups, attempt, scope.is_partial()) {
             Ok(Some(session)) => Ok(Catalog::of_groups(session, scope)),
             Ok(None) => self.local_catalog(scope),
             Err(error) => Err(self.store_error(error)),
@@ -114,7 +114,7 @@ impl EngineState {
         &self,
         scope: &ReadScope,
         attempt: &Arc<Attempt>,
-    ) -> Result<Arc<Session>, ClusterUnreachable> {
+    ) -> Result<Arc<ClusterSession>, ClusterUnreachable> {
         let groups = match self.pool.groups.get() {
             Some(groups) => groups,
             None => {
@@ -122,7 +122,7 @@ impl EngineState {
                 self.pool.groups.get_or_init(|| Groups::new(found))
             }
         };
-        match Session::start(groups, attempt, scope.is_partial())? {
+        match ClusterSession::start(groups, attempt, scope.is_partial())? {
             // Only a group that responds has described its tables.
             Some(session) if session.descriptions().next().is_some() => Ok(session),
             _ => Err(ClusterUnreachable::NoResponse),

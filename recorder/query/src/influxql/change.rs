@@ -13,7 +13,7 @@ use super::deletion::deletion_without_targets;
 use super::errors::{read_error, write_error};
 use super::policies::{alter_policy, create_database, create_policy, drop_database, drop_policy};
 use super::ros_names::resolve_ros_names;
-use crate::source::{Names, OpenStore, ReadScope};
+use crate::source::{OpenStore, ReadScope, StoredNames};
 
 /// Applies a statement to `database`, unless it names another. A `DELETE` that names no retention
 /// policy applies to that of the scope, or to all.
@@ -66,7 +66,7 @@ pub(super) fn apply(
 
 fn change_rows(
     store: &Store,
-    names: &Names<'_>,
+    names: &StoredNames<'_>,
     statement: &Statement,
     database: &str,
     policy: Option<&str>,

@@ -9,14 +9,14 @@ use tidewire_store::tables::{self, Policy};
 use tidewire_store::{DATABASE, POLICY, Store};
 
 use super::errors::write_error;
-use crate::source::Names;
+use crate::source::StoredNames;
 
 /// The duration of a retention policy that keeps its rows for ever.
 const UNLIMITED: i64 = 0;
 
 pub(super) fn create_database(
     store: &Store,
-    names: &Names<'_>,
+    names: &StoredNames<'_>,
     name: &str,
     policy: Option<&NewPolicy>,
 ) -> Result<(), QueryError> {
@@ -59,7 +59,7 @@ pub(super) fn drop_database(store: &Store, name: &str) -> Result<(), QueryError>
 
 pub(super) fn create_policy(
     store: &Store,
-    names: &Names<'_>,
+    names: &StoredNames<'_>,
     database: &str,
     policy: &NewPolicy,
 ) -> Result<(), QueryError> {
@@ -77,7 +77,7 @@ pub(super) fn create_policy(
 
 pub(super) fn alter_policy(
     store: &Store,
-    names: &Names<'_>,
+    names: &StoredNames<'_>,
     database: &str,
     policy: &NewPolicy,
 ) -> Result<(), QueryError> {
@@ -115,7 +115,7 @@ fn set_policy(
 
 pub(super) fn drop_policy(
     store: &Store,
-    names: &Names<'_>,
+    names: &StoredNames<'_>,
     database: &str,
     name: &str,
 ) -> Result<(), QueryError> {

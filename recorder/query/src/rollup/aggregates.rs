@@ -44,7 +44,7 @@ enum RollupFunction {
 
 /// A column that every branch provides for an aggregate.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Partial {
+pub(super) enum PartialAggregate {
     // A rollup stores these for each field.
     Count,
     Sum,
@@ -65,7 +65,7 @@ pub(super) enum Partial {
     Balance,
 }
 
-impl Partial {
+impl PartialAggregate {
     /// The name in plans. For a stored partial it is also the prefix of the rollup's column.
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -237,8 +237,8 @@ impl RollupAggregate {
     }
 
     /// The partials that each branch has to provide.
-    pub(super) fn partials(&self) -> &'static [Partial] {
-        use Partial::{
+    pub(super) fn partials(&self) -> &'static [PartialAggregate] {
+        use PartialAggregate::{
             Arrival, Balance, Count, First, Last, Max, Min, Rows, Sketch, Sum, Time, Value,
         };
         match self.function {
@@ -259,15 +259,18 @@ impl RollupAggregate {
     }
 
     /// The rollup's column for a partial of the field, such as `min_celsius`.
-    fn stored_name(&self, partial: Partial) -> String {
+    fn stored_name(&self, partial: PartialAggregate) -> String {
         format!("{}_{}", partial.name(), self.field.name)
     }
 
     /// Whether a rollup has the columns that the partials need.
     pub(super) fn is_stored(&self, has_column: &dyn Fn(&str) -> bool) -> bool {
         self.partials().iter().all(|partial| match *partial {
-            Partial::Rows | Partial::Time | Partial::Arrival | Partial::Value => true,
-            Partial::Balance => has_column(&self.stored_name(Partial::Count)),
+            PartialAggregate::Rows
+            | PartialAggregate::Time
+            | PartialAggregate::Arrival
+            | PartialAggregate::Value => true,
+            PartialAggregate::Balance => has_column(&self.stored_name(PartialAggregate::Count)),
             stored => has_column(&self.stored_name(stored)),
         })
     }
@@ -275,7 +278,7 @@ impl RollupAggregate {
     /// The expression for a partial in one branch. `column` looks up a column of its input.
     pub(super) fn partial(
         &self,
-        partial: Partial,
+        partial: PartialAggregate,
         input: BranchInput<'_>,
         column: &dyn Fn(&str) -> Expr,
     ) -> Expr {
@@ -286,11 +289,15 @@ impl RollupAggregate {
         };
         // All branches of a union must have the same types.
         let data_type = match (partial, self.function) {
-            (Partial::Arrival | Partial::Count | Partial::Balance | Partial::Rows, _) => {
-                DataType::Int64
-            }
-            (Partial::Time, _) => time_type(),
-            (Partial::Sketch, _) => DataType::Utf8,
+            (
+                PartialAggregate::Arrival
+                | PartialAggregate::Count
+                | PartialAggregate::Balance
+                | PartialAggregate::Rows,
+                _,
+            ) => DataType::Int64,
+            (PartialAggregate::Time, _) => time_type(),
+            (PartialAggregate::Sketch, _) => DataType::Utf8,
             (
                 _,
                 RollupFunction::Mean
@@ -302,14 +309,14 @@ impl RollupAggregate {
         cast(value, data_type)
     }
 
-    fn partial_of_row(&self, partial: Partial, column: &dyn Fn(&str) -> Expr) -> Expr {
+    fn partial_of_row(&self, partial: PartialAggregate, column: &dyn Fn(&str) -> Expr) -> Expr {
         match partial {
-            Partial::Count => cast(column(self.field()).is_not_null(), DataType::Int64),
-            Partial::Sketch => lit(ScalarValue::Null),
-            Partial::Rows => lit(1_i64),
-            Partial::Time => column("time"),
-            Partial::Arrival => column(ARRIVAL_COLUMN),
-            Partial::Balance => lit(0_i64),
+            PartialAggregate::Count => cast(column(self.field()).is_not_null(), DataType::Int64),
+            PartialAggregate::Sketch => lit(ScalarValue::Null),
+            PartialAggregate::Rows => lit(1_i64),
+            PartialAggregate::Time => column("time"),
+            PartialAggregate::Arrival => column(ARRIVAL_COLUMN),
+            PartialAggregate::Balance => lit(0_i64),
             // A single value is its own sum, minimum, maximum, first and last.
             _ => column(self.field()),
         }
@@ -317,36 +324,43 @@ impl RollupAggregate {
 
     fn partial_of_window(
         &self,
-        partial: Partial,
+        partial: PartialAggregate,
         rollup_columns: &[String],
         column: &dyn Fn(&str) -> Expr,
     ) -> Expr {
         let stored = |partial| column(&self.stored_name(partial));
         match partial {
             // The sum of infinite values is NULL, and then they do not count for the mean.
-            Partial::Count if self.function == RollupFunction::Mean => {
-                cast(stored(Partial::Sum).is_not_null(), DataType::Int64) * stored(Partial::Count)
+            PartialAggregate::Count if self.function == RollupFunction::Mean => {
+                cast(stored(PartialAggregate::Sum).is_not_null(), DataType::Int64)
+                    * stored(PartialAggregate::Count)
             }
             // Earlier releases did not store the row count. It is at least the count of any field.
-            Partial::Rows => {
+            PartialAggregate::Rows => {
                 let counts = rollup_columns.iter().filter(|name| name.starts_with("count_"));
                 greatest(counts.map(|name| column(name)).chain([column(ROWS)]).collect())
             }
-            Partial::Time => column("time"),
-            Partial::Arrival => lit(0_i64),
-            Partial::Value => lit(ScalarValue::Null),
-            Partial::Balance => lit(0_i64) - cast(stored(Partial::Count), DataType::Int64),
+            PartialAggregate::Time => column("time"),
+            PartialAggregate::Arrival => lit(0_i64),
+            PartialAggregate::Value => lit(ScalarValue::Null),
+            PartialAggregate::Balance => {
+                lit(0_i64) - cast(stored(PartialAggregate::Count), DataType::Int64)
+            }
             _ => stored(partial),
         }
     }
 
     /// Such a row is already counted in its window, so it adds only to exact percentiles.
-    fn partial_of_remaining_row(&self, partial: Partial, column: &dyn Fn(&str) -> Expr) -> Expr {
+    fn partial_of_remaining_row(
+        &self,
+        partial: PartialAggregate,
+        column: &dyn Fn(&str) -> Expr,
+    ) -> Expr {
         let field = column(self.field());
         match partial {
-            Partial::Value => field,
+            PartialAggregate::Value => field,
             // A rollup does not count NaN.
-            Partial::Balance => {
+            PartialAggregate::Balance => {
                 let is_number = isnan(cast(field.clone(), DataType::Float64)).is_false();
                 cast(field.is_not_null().and(is_number), DataType::Int64)
             }
@@ -355,43 +369,51 @@ impl RollupAggregate {
     }
 
     /// The aggregates over the partials of all branches. `column` looks up a partial.
-    pub(super) fn totals(&self, column: &dyn Fn(Partial) -> Expr) -> Result<Vec<Expr>> {
+    pub(super) fn totals(&self, column: &dyn Fn(PartialAggregate) -> Expr) -> Result<Vec<Expr>> {
         let percentile = |fraction: f64| {
-            let [min, max, sketch] = [Partial::Min, Partial::Max, Partial::Sketch].map(column);
+            let [min, max, sketch] =
+                [PartialAggregate::Min, PartialAggregate::Max, PartialAggregate::Sketch]
+                    .map(column);
             rollup_percentile().call(vec![min, max, sketch, lit(fraction)])
         };
         Ok(match self.function {
-            RollupFunction::Count => vec![sum(column(Partial::Count))],
-            RollupFunction::Sum => vec![sum(column(Partial::Sum))],
-            RollupFunction::Min => vec![min(column(Partial::Min))],
-            RollupFunction::Max => vec![max(column(Partial::Max))],
-            RollupFunction::Mean => vec![sum(column(Partial::Sum)), sum(column(Partial::Count))],
-            RollupFunction::Rows => vec![sum(column(Partial::Rows))],
-            RollupFunction::First => vec![self.original_call(Partial::First, column)?],
-            RollupFunction::Last => vec![self.original_call(Partial::Last, column)?],
-            RollupFunction::Earliest => vec![min(column(Partial::Time))],
-            RollupFunction::Latest => vec![max(column(Partial::Time))],
+            RollupFunction::Count => vec![sum(column(PartialAggregate::Count))],
+            RollupFunction::Sum => vec![sum(column(PartialAggregate::Sum))],
+            RollupFunction::Min => vec![min(column(PartialAggregate::Min))],
+            RollupFunction::Max => vec![max(column(PartialAggregate::Max))],
+            RollupFunction::Mean => {
+                vec![sum(column(PartialAggregate::Sum)), sum(column(PartialAggregate::Count))]
+            }
+            RollupFunction::Rows => vec![sum(column(PartialAggregate::Rows))],
+            RollupFunction::First => vec![self.original_call(PartialAggregate::First, column)?],
+            RollupFunction::Last => vec![self.original_call(PartialAggregate::Last, column)?],
+            RollupFunction::Earliest => vec![min(column(PartialAggregate::Time))],
+            RollupFunction::Latest => vec![max(column(PartialAggregate::Time))],
             RollupFunction::Percentile(fraction) => vec![percentile(fraction)],
             RollupFunction::ExactPercentile(fraction) => vec![
                 percentile(fraction),
-                self.original_call(Partial::Value, column)?,
-                sum(column(Partial::Balance)),
+                self.original_call(PartialAggregate::Value, column)?,
+                sum(column(PartialAggregate::Balance)),
             ],
         })
     }
 
     /// The original call, applied to one partial aggregate.
-    fn original_call(&self, partial: Partial, column: &dyn Fn(Partial) -> Expr) -> Result<Expr> {
+    fn original_call(
+        &self,
+        partial: PartialAggregate,
+        column: &dyn Fn(PartialAggregate) -> Expr,
+    ) -> Result<Expr> {
         let mut call = self.call.clone();
-        if self.partials().contains(&Partial::Time) {
+        if self.partials().contains(&PartialAggregate::Time) {
             // The remaining rows of a window are already counted in it. Their partial time is NULL.
             call.params.filter = Some(Box::new(col("time").is_not_null()));
         }
         let rewritten = Expr::AggregateFunction(call).transform(|expr| {
             let Expr::Column(original) = &expr else { return Ok(Transformed::no(expr)) };
             let replacement = match original.name.as_str() {
-                "time" => Partial::Time,
-                ARRIVAL_COLUMN if orders_by_arrival(&self.call) => Partial::Arrival,
+                "time" => PartialAggregate::Time,
+                ARRIVAL_COLUMN if orders_by_arrival(&self.call) => PartialAggregate::Arrival,
                 _ => partial,
             };
             Ok(Transformed::yes(column(replacement)))

@@ -17,7 +17,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
 
 use super::aggregates::RollupAggregate;
 use crate::source::lists::list_type;
-use crate::source::{IndexFilter, Role, TableSource, depends_only_on};
+use crate::source::{ColumnRole, IndexFilter, TableSource, depends_only_on};
 use crate::sql::series::source_of;
 use crate::sql::{SECOND, interval, unit};
 
@@ -101,13 +101,13 @@ impl<'a> RollupQuery<'a> {
             function.is_stored(&has_column) || self.is_stored_number(function.field())
         };
         self.functions.iter().all(is_computable)
-            && self.key_columns().all(|tag| rollup.role(tag) == Some(Role::Tag))
-            && rollup.columns_with(Role::Derived).is_empty()
+            && self.key_columns().all(|tag| rollup.role(tag) == Some(ColumnRole::Tag))
+            && rollup.columns_with(ColumnRole::Derived).is_empty()
     }
 
     fn is_stored_number(&self, column: &str) -> bool {
         let schema = self.source.schema();
-        self.source.role(column) == Some(Role::Field)
+        self.source.role(column) == Some(ColumnRole::Field)
             && schema.field_with_name(column).is_ok_and(|field| field.data_type().is_numeric())
     }
 
@@ -128,7 +128,7 @@ impl<'a> RollupQuery<'a> {
 }
 
 fn is_tag(source: &dyn TableSource, column: &str) -> bool {
-    matches!(source.role(column), Some(Role::Tag | Role::Key))
+    matches!(source.role(column), Some(ColumnRole::Tag | ColumnRole::Key))
 }
 
 /// The functions of an aggregate, if rollups can compute all of them.

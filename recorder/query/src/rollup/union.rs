@@ -22,10 +22,10 @@ use datafusion::logical_expr::{
 };
 use tidewire_store::rollups::Ranges;
 
-use super::aggregates::{BranchInput, Partial, RollupAggregate};
+use super::aggregates::{BranchInput, PartialAggregate, RollupAggregate};
 use super::shape::RollupQuery;
 use crate::source::{time_literal, time_type};
-use crate::sql::Provider;
+use crate::sql::SourceProvider;
 use crate::sql::series::{Share, restore_key};
 
 /// Builds the plan. At least one of the shares must have windows to read.
@@ -67,7 +67,7 @@ fn aggregate_partials(query: &RollupQuery<'_>, union: LogicalPlanBuilder) -> Res
 /// The branches of one share: its chosen windows, and its raw rows at all other times.
 fn branches_of(query: &RollupQuery<'_>, share: &Share) -> Result<Vec<LogicalPlanBuilder>> {
     let original = source_as_provider(&query.scan.source)?;
-    let raw_rows = match original.downcast_ref::<Provider>() {
+    let raw_rows = match original.downcast_ref::<SourceProvider>() {
         Some(provider) => provider_as_source(Arc::new(provider.of_share(share.table.clone()))),
         None => query.scan.source.clone(),
     };
@@ -75,7 +75,7 @@ fn branches_of(query: &RollupQuery<'_>, share: &Share) -> Result<Vec<LogicalPlan
     let mut branches = Vec::new();
     let mut uncovered = Ranges::from(query.times.clone());
     for rollup in &share.rollups {
-        let provider = Arc::new(Provider::new(rollup.table.clone(), &Default::default()));
+        let provider = Arc::new(SourceProvider::new(rollup.table.clone(), &Default::default()));
         let columns = rollup.table.columns();
         let windows = UnionBranch { query, input: BranchInput::Windows { columns: &columns } };
         let remaining =
@@ -174,6 +174,6 @@ impl UnionBranch<'_> {
 }
 
 /// The name of the union's column for a partial of the function with this index.
-fn partial_name(function: usize, partial: Partial) -> String {
+fn partial_name(function: usize, partial: PartialAggregate) -> String {
     format!("{} {function}", partial.name())
 }

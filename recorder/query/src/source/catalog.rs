@@ -1,9 +1,9 @@
 //! Name resolution: from the names in a query to tables.
 //!
 //! A [`Catalog`] lists the topics and row tables of one query, and opens each as a [`TableSource`].
-//! It reads either this recorder's store or, through a [`Session`], all replica groups of a sharded
-//! cluster. There the *coordinator* plans the query, and a *worker* in each group reads the group's
-//! *share* of the rows.
+//! It reads either this recorder's store or, through a [`ClusterSession`], all replica groups of a
+//! sharded cluster. There the *coordinator* plans the query, and a *worker* in each group reads the
+//! group's *share* of the rows.
 //!
 //! A table has a [`TableId`], a name in SQL, which the store calls its *title*, and a name as an
 //! InfluxQL measurement. It is *visible* if the client's [`ReadScope`] includes it.
@@ -15,10 +15,10 @@ use tidewire_store::tables::{Catalog as StoreCatalog, Named};
 use tidewire_store::{DATABASE, StoreError, TableName, Tables, TopicMeta, TopicSummary};
 
 use super::rows::RowSource;
-use super::shards::protocol::{Call, Defined, TopicCounts};
-use super::shards::{Description, Session, ShardedSource};
+use super::shards::protocol::{DefinedTable, SnapshotCall, TopicCounts};
+use super::shards::{ClusterSession, GroupDescription, ShardedSource};
 use super::topic::TopicSource;
-use crate::source::{Copies, Diagnostics, Extent, ReadScope, Snapshot, TableId, TableSource};
+use crate::source::{Diagnostics, Extent, IncomingMove, ReadScope, Snapshot, TableId, TableSource};
 
 /// The tables that one query may read, as of one moment.
 ///
@@ -37,13 +37,13 @@ pub(crate) struct Catalog {
     /// Set if the rows are in the groups of a sharded cluster.
     sharded: Option<ClusterTables>,
     /// Set on a worker whose group has rows that it does not own yet.
-    pub copies: Option<Arc<Copies>>,
+    pub copies: Option<Arc<IncomingMove>>,
 }
 
 /// The part of a coordinator's catalog that takes the place of a local snapshot.
 #[derive(Clone)]
 struct ClusterTables {
-    session: Arc<Session>,
+    session: Arc<ClusterSession>,
     scope: ReadScope,
     /// The visible topics. Only their names are set; [`Catalog::topic_summaries`] fetches the rest.
     topics: Vec<TopicSummary>,
@@ -72,7 +72,7 @@ impl Catalog {
     }
 
     /// Creates a coordinator's catalog, which has the tables of all groups.
-    pub fn of_groups(session: Arc<Session>, scope: &ReadScope) -> Self {
+    pub fn of_groups(session: Arc<ClusterSession>, scope: &ReadScope) -> Self {
         let mut names = StoreCatalog { databases: BTreeMap::new(), tables: BTreeSet::new() };
         for description in session.descriptions() {
             description.add_to(&mut names);
@@ -90,7 +90,7 @@ impl Catalog {
     }
 
     /// The query's session with the groups, if this is a coordinator's catalog.
-    pub fn session(&self) -> Option<&Arc<Session>> {
+    pub fn session(&self) -> Option<&Arc<ClusterSession>> {
         self.sharded.as_ref().map(|sharded| &sharded.session)
     }
 
@@ -110,15 +110,18 @@ impl Catalog {
     }
 
     /// Describes a worker's tables, so that a coordinator can plan with them.
-    pub fn describe(&self) -> Description {
+    pub fn describe(&self) -> GroupDescription {
         let type_histories = self.snapshot.iter().flat_map(|snapshot| {
             snapshot.topics().iter().map(|topic| snapshot.types(&topic.meta.name))
         });
-        Description::new(&self.unscoped, type_histories)
+        GroupDescription::new(&self.unscoped, type_histories)
     }
 
     /// Opens this group's share of a sharded table, with the columns of all groups.
-    pub fn open_share(&self, Defined { id, definition }: &Defined) -> Option<Arc<dyn TableSource>> {
+    pub fn open_share(
+        &self,
+        DefinedTable { id, definition }: &DefinedTable,
+    ) -> Option<Arc<dyn TableSource>> {
         let share: Arc<dyn TableSource> = match id {
             TableId::Topic(name) => {
                 let summary = find_topic(self.topics(), name)?.clone();
@@ -141,7 +144,7 @@ impl Catalog {
         let Some(session) = self.session() else { return Ok(topics) };
 
         let snapshots = session.require_all()?;
-        let replies = session.call_each::<Vec<TopicCounts>>(&snapshots, || Call::Topics)?;
+        let replies = session.call_each::<Vec<TopicCounts>>(&snapshots, || SnapshotCall::Topics)?;
         for counts in replies.into_iter().flatten() {
             if let Ok(index) = topics.binary_search_by(|topic| topic.meta.name.cmp(&counts.name)) {
                 add_counts(&mut topics[index], counts);
@@ -393,7 +396,7 @@ fn find_topic<'t>(topics: &'t [TopicSummary], name: &str) -> Option<&'t TopicSum
 }
 
 /// The topics of all groups, ascending by name, with nothing but their names set.
-fn uncounted_topics(session: &Session) -> Vec<TopicSummary> {
+fn uncounted_topics(session: &ClusterSession) -> Vec<TopicSummary> {
     let mut names = BTreeSet::new();
     for id in session.descriptions().flat_map(|description| description.tables.keys()) {
         if let TableId::Topic(name) = id {
@@ -424,7 +427,7 @@ fn add_counts(topic: &mut TopicSummary, counts: TopicCounts) {
 }
 
 /// The latest of the types that the groups have recorded for a topic.
-fn present_type(session: &Session, topic: &str) -> Option<Arc<TopicMeta>> {
+fn present_type(session: &ClusterSession, topic: &str) -> Option<Arc<TopicMeta>> {
     session.definition(&TableId::Topic(topic.to_owned())).types().pop()
 }
 

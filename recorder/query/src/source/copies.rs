@@ -25,8 +25,8 @@ use tidewire_store::{DATABASE, Rollup, Series, StoreError, TableName, Tables};
 
 use crate::source::table::{IsInOneWindow, rows_only};
 use crate::source::{
-    BatchScan, BatchSink, BlockSummary, Extent, Partition, Role, Run, ScanRequest, TableId,
-    TableSource, TableSummary,
+    BatchScan, BatchSink, BlockSummary, ColumnRole, Extent, Partition, ScanRequest, SeriesRun,
+    TableId, TableSource, TableSummary,
 };
 
 /// A first and a last time. Unlike a `RangeInclusive`, it can be part of a `BTreeMap`'s key.
@@ -39,14 +39,14 @@ const TIME_COLUMN: usize = 0;
 const COUNTING_BATCH_ROWS: usize = 8192;
 
 /// A move in which a group gains rows.
-pub(crate) struct Copies {
+pub(crate) struct IncomingMove {
     map: Arc<ShardMap>,
     own_group: GroupId,
     /// The DataFusion session that plans the scans which count rows.
     state: Arc<SessionState>,
 }
 
-impl Copies {
+impl IncomingMove {
     /// Returns `None` if the map has no move in which `own_group` gains rows.
     pub fn of(
         map: Arc<ShardMap>,
@@ -85,7 +85,7 @@ impl Copies {
 /// The move as it applies to one table.
 #[derive(Clone)]
 struct TableMove {
-    copies: Arc<Copies>,
+    copies: Arc<IncomingMove>,
     name: TableName,
     /// The table has the shard key of a topic, because it is one or is the rollup of one.
     is_topic: bool,
@@ -197,7 +197,7 @@ impl TableSource for OwnedTable {
         self.table.scan_schema()
     }
 
-    fn role_at(&self, column: usize) -> Role {
+    fn role_at(&self, column: usize) -> ColumnRole {
         self.table.role_at(column)
     }
 
@@ -208,7 +208,7 @@ impl TableSource for OwnedTable {
     fn scan(&self, session: &dyn Session, request: &ScanRequest) -> Result<Box<dyn BatchScan>> {
         let columns = self.table.columns().into_iter().enumerate();
         let (tag_columns, tag_names) =
-            columns.filter(|(column, _)| self.role_at(*column) == Role::Tag).unzip();
+            columns.filter(|(column, _)| self.role_at(*column) == ColumnRole::Tag).unzip();
         let scan = self.table.scan(session, request)?;
         Ok(Box::new(OwnedScan {
             scan,
@@ -285,7 +285,7 @@ impl BatchSink for RowCounter {
         COUNTING_BATCH_ROWS
     }
 
-    fn send(&mut self, batch: RecordBatch, _: &[Run], _: &[ArrayRef]) -> Result<bool> {
+    fn send(&mut self, batch: RecordBatch, _: &[SeriesRun], _: &[ArrayRef]) -> Result<bool> {
         let times = batch.column(0).as_primitive::<TimestampNanosecondType>().values().iter();
         self.rows += batch.num_rows() as u64;
         self.times = times.map(|time| (*time, *time)).chain(self.times).reduce(Extent::span);

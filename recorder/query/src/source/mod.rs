@@ -32,7 +32,7 @@ mod topic;
 
 pub(crate) use catalog::Catalog;
 pub(crate) use column::lists_from_json;
-pub(crate) use copies::Copies;
+pub(crate) use copies::IncomingMove;
 pub(crate) use diagnostics::Diagnostics;
 pub(crate) use extent::Extent;
 pub(crate) use filter::{
@@ -43,10 +43,12 @@ pub use live::{Live, LiveRows};
 pub use open_ends::OpenEnds;
 pub use rows::ROLLUP;
 pub(crate) use rows::{ARRIVAL_COLUMN, FieldTypeChanged};
-pub(crate) use scan::{BatchScan, BatchSink, Partition, Run, ScanRequest, WantedEnds};
+pub(crate) use scan::{BatchScan, BatchSink, Partition, ScanRequest, SeriesRun, WantedEnds};
 pub use scope::{ReadScope, TimeRange};
 pub(crate) use snapshot::{ReaderPool, Snapshot};
 pub(crate) use sql_names::SqlNameCache;
-pub(crate) use store::{LazyCatalog, Names, OpenStore};
+pub(crate) use store::{LazyCatalog, OpenStore, StoredNames};
 pub(crate) use summary::{BlockSummary, ColumnSummary, Number};
-pub(crate) use table::{IsInOneWindow, Role, TableSource, TableSummary, time_literal, time_type};
+pub(crate) use table::{
+    ColumnRole, IsInOneWindow, TableSource, TableSummary, time_literal, time_type,
+};

@@ -2,7 +2,8 @@
 //!
 //! A table turns a [`ScanRequest`] into a [`BatchScan`]. The caller divides the scan into
 //! [`Partition`]s, and reads each on one thread into a [`BatchSink`]. The sink gets Arrow batches
-//! that are divided into [`Run`]s, and may take the summary of a stored block in place of its rows.
+//! that are divided into [`SeriesRun`]s, and may take the summary of a stored block in place of its
+//! rows.
 
 use std::any::Any;
 use std::fmt;
@@ -118,21 +119,22 @@ pub(crate) trait BatchSink {
     /// The largest number of rows in a batch.
     fn batch_rows(&self) -> usize;
 
-    /// The columns of [`Role::Key`](super::Role::Key) that must be constant within each run.
+    /// The columns of [`ColumnRole::Key`](super::ColumnRole::Key) that must be constant within each
+    /// run.
     fn run_keys(&self) -> &[usize] {
         &[]
     }
 
     /// `Some` if only the first or last rows by time of each series and instance matter, among
     /// those that have no NULL in the columns that are read. An instance is a value of all
-    /// [`Role::Key`](super::Role::Key) columns. The scan may send other rows too.
+    /// [`ColumnRole::Key`](super::ColumnRole::Key) columns. The scan may send other rows too.
     fn wanted_ends(&self) -> Option<WantedEnds> {
         None
     }
 
     /// Takes a batch, which consists of these runs. `keys` has the values of [`Self::run_keys`].
     /// Returns `false` if it wants no more.
-    fn send(&mut self, batch: RecordBatch, runs: &[Run], keys: &[ArrayRef]) -> Result<bool>;
+    fn send(&mut self, batch: RecordBatch, runs: &[SeriesRun], keys: &[ArrayRef]) -> Result<bool>;
 
     fn is_closed(&self) -> bool;
 
@@ -154,7 +156,7 @@ pub(crate) struct WantedEnds {
 
 /// Consecutive rows of a batch that belong to one series and ascend by time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Run {
+pub(crate) struct SeriesRun {
     pub series: u32,
     /// The run's row in the `keys` of [`BatchSink::send`], if the sink has asked for any.
     pub key: u32,
@@ -162,7 +164,7 @@ pub(crate) struct Run {
     pub end: usize,
 }
 
-impl Run {
+impl SeriesRun {
     /// Each run of a batch, with its rows.
     pub fn with_rows(runs: &[Self]) -> impl Iterator<Item = (&Self, Range<usize>)> {
         let mut start = 0;

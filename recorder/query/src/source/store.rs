@@ -4,7 +4,7 @@
 //! which costs more and is taken only when it is needed.
 //!
 //! - [`OpenStore`] makes the catalog for a query.
-//! - [`Names`] finds what a `DELETE` or `DROP` applies to.
+//! - [`StoredNames`] finds what a `DELETE` or `DROP` applies to.
 //! - [`LazyCatalog`] opens tables for the rollup builder.
 //!
 //! *Measurement* is InfluxQL's word for a topic or a row table. Topics are all in the default
@@ -17,7 +17,7 @@ use tidewire_store::deletion::{Target, Text};
 use tidewire_store::{DATABASE, POLICY, Rollup, Store, StoreError, TableName, Tables};
 
 use super::catalog::ros_topic;
-use super::shards::{Attempt, Session};
+use super::shards::{Attempt, ClusterSession};
 use crate::source::{Catalog, ReadScope, ReaderPool, TableId};
 
 /// A store that this process has open for writing, with readers for its topics.
@@ -49,22 +49,22 @@ impl OpenStore {
             self.pool.set_replicator(replicator);
         }
         let Some(groups) = self.pool.groups.get() else { return Ok(None) };
-        let session = Session::start(groups, attempt, scope.is_partial())?;
+        let session = ClusterSession::start(groups, attempt, scope.is_partial())?;
         Ok(session.map(|session| Catalog::of_groups(session, scope)))
     }
 
     /// The names that a change is checked against. In a sharded cluster it needs all groups.
-    pub fn names(&self) -> Result<Names<'_>, StoreError> {
+    pub fn names(&self) -> Result<StoredNames<'_>, StoreError> {
         let sharded = self.sharded_catalog(&ReadScope::all(), &Attempt::only())?;
         if let Some(catalog) = &sharded {
             catalog.require_all()?;
         }
-        Ok(Names { open: self, sharded: sharded.map(Arc::new) })
+        Ok(StoredNames { open: self, sharded: sharded.map(Arc::new) })
     }
 
     /// The names in this store alone, even in a sharded cluster.
-    pub fn own_names(&self) -> Names<'_> {
-        Names { open: self, sharded: None }
+    pub fn own_names(&self) -> StoredNames<'_> {
+        StoredNames { open: self, sharded: None }
     }
 
     /// A catalog with all of this store's tables in a database, or at least those that `statement`
@@ -110,12 +110,12 @@ impl OpenStore {
 }
 
 /// The names of the tables and topics of a store, or of all groups of its cluster.
-pub(crate) struct Names<'a> {
+pub(crate) struct StoredNames<'a> {
     open: &'a OpenStore,
     sharded: Option<Arc<Catalog>>,
 }
 
-impl Names<'_> {
+impl StoredNames<'_> {
     pub fn databases(&self) -> Arc<tidewire_store::tables::Catalog> {
         match &self.sharded {
             Some(catalog) => Arc::new(catalog.databases().clone()),

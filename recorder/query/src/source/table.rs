@@ -46,11 +46,11 @@ pub(crate) trait TableSource: Send + Sync {
     }
 
     /// The role of the column at this index of [`Self::scan_schema`].
-    fn role_at(&self, column: usize) -> Role;
+    fn role_at(&self, column: usize) -> ColumnRole;
 
-    /// Whether that column is a tag or a key member, even one that cannot have [`Role::Key`].
+    /// Whether that column is a tag or a key member, even one that cannot have [`ColumnRole::Key`].
     fn identifies_series(&self, column: usize) -> bool {
-        self.role_at(column) == Role::Tag
+        self.role_at(column) == ColumnRole::Tag
     }
 
     /// How much of a filter [`Self::scan`] applies.
@@ -127,7 +127,7 @@ impl dyn TableSource + '_ {
         self.schema().fields().iter().map(|field| field.name().clone()).collect()
     }
 
-    pub fn role(&self, column: &str) -> Option<Role> {
+    pub fn role(&self, column: &str) -> Option<ColumnRole> {
         self.schema().index_of(column).ok().map(|index| self.role_at(index))
     }
 
@@ -135,11 +135,11 @@ impl dyn TableSource + '_ {
     pub fn arrival_column(&self) -> Option<String> {
         let schema = self.scan_schema();
         let last = schema.fields().len().checked_sub(1)?;
-        (self.role_at(last) == Role::Arrival).then(|| schema.field(last).name().clone())
+        (self.role_at(last) == ColumnRole::Arrival).then(|| schema.field(last).name().clone())
     }
 
     /// The names of the columns with this role.
-    pub fn columns_with(&self, role: Role) -> Vec<String> {
+    pub fn columns_with(&self, role: ColumnRole) -> Vec<String> {
         let columns = self.columns().into_iter().enumerate();
         columns.filter(|(index, _)| self.role_at(*index) == role).map(|(_, name)| name).collect()
     }
@@ -159,7 +159,7 @@ pub(super) fn rows_only(take: &mut Take<'_>) -> impl FnMut(usize, Piece<'_>) -> 
 
 /// What a column holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum ColumnRole {
     Time,
     /// A string that identifies the series and is in the index.
     Tag,

@@ -11,7 +11,7 @@ use super::{
 
 /// Our window functions besides those of [`series`]. They go from row to row, so they need
 /// `OVER (… ORDER BY time)`.
-pub(crate) const OVER: [&str; 5] =
+pub(crate) const WINDOW_FUNCTIONS: [&str; 5] =
     ["anomaly_score", "forecast", "forecast_low", "forecast_high", SESSION];
 
 pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {

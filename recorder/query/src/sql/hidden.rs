@@ -18,7 +18,7 @@ use datafusion::logical_expr::{
     Expr, ExprSchemable, LogicalPlan, Projection, SubqueryAlias, TableScan, Union, lit,
 };
 
-use super::Provider;
+use super::SourceProvider;
 use crate::source::TableSource;
 
 /// Returns the name of the hidden column that belongs to a column of a table.
@@ -200,7 +200,7 @@ impl<'a> HiddenColumns<'a> {
 
     fn widen_scan(&mut self, scan: &TableScan, position: usize) -> Result<Option<Widened>> {
         let Ok(provider) = source_as_provider(&scan.source) else { return Ok(None) };
-        let Some(provider) = provider.downcast_ref::<Provider>() else { return Ok(None) };
+        let Some(provider) = provider.downcast_ref::<SourceProvider>() else { return Ok(None) };
         let schema = &scan.projected_schema;
 
         if let Some(compute) = self.computation {

@@ -65,7 +65,7 @@ pub use memory::spill_directory;
 pub(crate) use memory::{MemoryBudget, default_memory};
 pub(crate) use parameters::numbered;
 pub use parameters::{bind_parameters, parameter_names};
-pub(crate) use provider::Provider;
+pub(crate) use provider::SourceProvider;
 pub(crate) use scan::{ScanExec, properties};
 pub(crate) use session::Sessions;
 pub(crate) use session_window::{SESSION, is_session};

@@ -14,7 +14,7 @@ use datafusion::datasource::{ViewTable, provider_as_source};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Union, lit};
 use tidewire_qos::names::{matches, ros_topic};
 
-use super::Provider;
+use super::SourceProvider;
 use super::limits::MAX_RELATIONS;
 use super::names::TableColumns;
 use super::wide::Bundles;
@@ -73,7 +73,7 @@ impl PatternTable {
     ) -> Result<Arc<dyn TableProvider>> {
         let mut branches = Vec::with_capacity(self.topics.len());
         for topic in &self.topics {
-            let provider = Provider::bundled(topic.clone(), hidden, bundles);
+            let provider = SourceProvider::bundled(topic.clone(), hidden, bundles);
             branches.push(Arc::new(self.branch(provider)?));
         }
         let plan = match &branches[..] {
@@ -84,7 +84,7 @@ impl PatternTable {
     }
 
     /// The scan of one topic, with its name as a constant column.
-    fn branch(&self, provider: Provider) -> Result<LogicalPlan> {
+    fn branch(&self, provider: SourceProvider) -> Result<LogicalPlan> {
         let topic = provider.table.clone();
         let schema = provider.schema();
         let mut columns = Vec::new();

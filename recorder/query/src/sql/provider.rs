@@ -1,8 +1,8 @@
 //! A [`TableSource`] as a DataFusion table.
 //!
-//! Each statement gets its own [`Provider`] for a table, since the columns depend on the statement.
-//! *Hidden* columns, such as arrival numbers, are there only if it needs them. In a wide table, a
-//! *bundle* is one struct column in place of many columns that it only passes on.
+//! Each statement gets its own [`SourceProvider`] for a table, since the columns depend on the
+//! statement. *Hidden* columns, such as arrival numbers, are there only if it needs them. In a wide
+//! table, a *bundle* is one struct column in place of many columns that it only passes on.
 //!
 //! A *share* is the part of a sharded table that one replica group holds.
 
@@ -24,7 +24,7 @@ use super::scan::ScanExec;
 use super::wide::{Bundle, Bundles, Packing, ScanColumn};
 use crate::source::{ScanRequest, TableSource};
 
-pub(crate) struct Provider {
+pub(crate) struct SourceProvider {
     pub table: Arc<dyn TableSource>,
     /// The hidden columns to provide. Names that the table lacks are ignored.
     hidden: HashSet<String>,
@@ -39,7 +39,7 @@ struct ProvidedColumns {
     schema: SchemaRef,
 }
 
-impl Provider {
+impl SourceProvider {
     pub fn new(table: Arc<dyn TableSource>, hidden: &HashSet<String>) -> Self {
         Self { table, hidden: hidden.clone(), bundles: Vec::new(), layout: OnceLock::new() }
     }
@@ -109,13 +109,13 @@ impl Provider {
     }
 }
 
-impl fmt::Debug for Provider {
+impl fmt::Debug for SourceProvider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Provider").field(&self.table.name()).finish()
     }
 }
 
-impl TableProvider for Provider {
+impl TableProvider for SourceProvider {
     fn schema(&self) -> SchemaRef {
         self.layout().schema.clone()
     }

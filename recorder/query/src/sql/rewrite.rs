@@ -54,7 +54,8 @@ impl VisitorMut for SyntaxRewriter {
         if let Expr::Function(call) = expr
             && is_fill_call(call)
         {
-            // The planner takes it only as a window function. `series::fill` adds the order later.
+            // The planner takes it only as a window function. `series::expand_aggregates` adds the
+            // order later.
             call.over = Some(WindowType::WindowSpec(WindowSpec {
                 window_name: None,
                 partition_by: Vec::new(),

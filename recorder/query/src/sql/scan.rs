@@ -28,8 +28,8 @@ use super::top_k::{Threshold, TopK};
 use super::wide::Packing;
 use crate::source::shards::ShardScan;
 use crate::source::{
-    BatchScan, BatchSink, BlockSummary, Extent, Partition, Role, Run, ScanRequest, TableSource,
-    time_literal,
+    BatchScan, BatchSink, BlockSummary, ColumnRole, Extent, Partition, ScanRequest, SeriesRun,
+    TableSource, time_literal,
 };
 
 /// Batches that a partition reads ahead of its consumer.
@@ -240,7 +240,7 @@ impl ExecutionPlan for ScanExec {
                 if !schema.field(index).is_nullable() {
                     column.null_count = Precision::Exact(0);
                 }
-                if self.table.role_at(self.request.projection[index]) == Role::Time
+                if self.table.role_at(self.request.projection[index]) == ColumnRole::Time
                     && let Some((first, last)) = times
                 {
                     column.min_value = Precision::Exact(time_literal(first));
@@ -265,7 +265,7 @@ impl BatchSink for ChannelSink<'_> {
         self.batch_rows
     }
 
-    fn send(&mut self, batch: RecordBatch, _: &[Run], _: &[ArrayRef]) -> Result<bool> {
+    fn send(&mut self, batch: RecordBatch, _: &[SeriesRun], _: &[ArrayRef]) -> Result<bool> {
         (self.send)(batch)
     }
 

@@ -2,15 +2,15 @@
 //!
 //! For `ORDER BY x LIMIT k`, the count, minimum and maximum of each stored block prove a
 //! [`Threshold`] that at least `k` rows reach. The scan then skips the blocks that lie wholly
-//! beyond it. The sort itself stays in the plan. [`Top`] is the form in which other recorders get
-//! the request.
+//! beyond it. The sort itself stays in the plan. [`RemoteTopK`] is the form in which other
+//! recorders get the request.
 
 use std::cmp::Ordering;
 
 use datafusion::arrow::compute::SortOptions;
 
 use super::limits::Cancellation;
-use crate::source::shards::protocol::Top;
+use crate::source::shards::protocol::RemoteTopK;
 use crate::source::{BatchScan, BlockSummary, Number, Partition};
 
 /// A sort with a limit, by its first key.
@@ -30,7 +30,7 @@ pub(super) struct Threshold {
     value: Number,
 }
 
-impl From<TopK> for Top {
+impl From<TopK> for RemoteTopK {
     fn from(TopK { column, is_time, options, rows }: TopK) -> Self {
         Self {
             column,
@@ -42,8 +42,8 @@ impl From<TopK> for Top {
     }
 }
 
-impl From<Top> for TopK {
-    fn from(Top { column, is_time, descending, nulls_first, rows }: Top) -> Self {
+impl From<RemoteTopK> for TopK {
+    fn from(RemoteTopK { column, is_time, descending, nulls_first, rows }: RemoteTopK) -> Self {
         Self { column, is_time, options: SortOptions { descending, nulls_first }, rows }
     }
 }

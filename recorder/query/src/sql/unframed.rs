@@ -33,7 +33,8 @@ pub(crate) fn settle_frames(statement: &mut Statement) -> Result<(), QueryError>
 /// Breaks with the name of the function if its frame is refused.
 fn settle(call: &mut Function) -> ControlFlow<&'static str> {
     let has_optional_frame = name_among(call, &WITH_OPTIONAL_FRAME).is_some();
-    let lists = [&series::OVER[..], &series::FILL_FUNCTIONS, &functions::OVER];
+    let lists =
+        [&series::WINDOW_FUNCTIONS[..], &series::FILL_FUNCTIONS, &functions::WINDOW_FUNCTIONS];
     let unframed_name = lists.into_iter().find_map(|names| name_among(call, names));
     let Some(WindowType::WindowSpec(window)) = &mut call.over else {
         return ControlFlow::Continue(());

@@ -13,7 +13,7 @@ use tidewire_query::ClusterFeed;
 use tidewire_store::{FeedEvent, Store, TopicMeta};
 
 use super::protocol;
-use super::session::{Session, SessionEnd, SessionEvent, open_snapshot};
+use super::session::{FoxgloveSession, SessionEnd, SessionEvent, open_snapshot};
 
 /// How often the client's requests are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -45,7 +45,7 @@ impl SentLatched {
 pub(super) fn run(
     store: &Arc<Store>,
     sharded_topics: &[Arc<TopicMeta>],
-    session: &mut Session,
+    session: &mut FoxgloveSession,
 ) -> Result<(), SessionEnd> {
     let feed = ClusterFeed::new(store);
     session.send(protocol::server_info(None))?;
@@ -69,7 +69,7 @@ pub(super) fn run(
 
 struct LiveSession<'a> {
     store: &'a Store,
-    session: &'a mut Session,
+    session: &'a mut FoxgloveSession,
     feed: ClusterFeed,
     /// How many entries of the store's list of topics have been looked at.
     known_topics: usize,

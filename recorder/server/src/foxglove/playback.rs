@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tidewire_store::{Merged, Store, StoreReader, TopicMeta};
 
 use super::protocol::{self, PlaybackControl, PlaybackStatus};
-use super::session::{Session, SessionEnd, SessionEvent, open_snapshot};
+use super::session::{FoxgloveSession, SessionEnd, SessionEvent, open_snapshot};
 
 /// The interval at which playback time advances.
 const TICK: Duration = Duration::from_millis(20);
@@ -59,7 +59,7 @@ impl PlaybackScan {
     }
 }
 
-pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), SessionEnd> {
+pub(super) fn run(store: &Store, session: &mut FoxgloveSession) -> Result<(), SessionEnd> {
     let mut player = Player::new(store, session)?;
     let mut first_subscription = None;
     let mut may_autoplay = true;
@@ -99,7 +99,7 @@ pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), SessionEnd
 }
 
 impl Player {
-    fn new(store: &Store, session: &mut Session) -> Result<Self, SessionEnd> {
+    fn new(store: &Store, session: &mut FoxgloveSession) -> Result<Self, SessionEnd> {
         let mut reader = open_snapshot(store)?;
         reader.set_order(reader.usual_order(|_| true));
         let mut topics = reader.topics();
@@ -132,7 +132,7 @@ impl Player {
     fn send_current_samples(
         &self,
         topics: &[Arc<TopicMeta>],
-        session: &Session,
+        session: &FoxgloveSession,
     ) -> Result<(), SessionEnd> {
         let lookback = self.position.saturating_sub(LOOKBACK_NS)..self.position;
         session.deliver_latest(&self.reader, topics, lookback)?;
@@ -143,14 +143,18 @@ impl Player {
     fn report(
         &self,
         request: Option<&PlaybackControl>,
-        session: &Session,
+        session: &FoxgloveSession,
     ) -> Result<(), SessionEnd> {
         let time = self.position.min(self.last_time);
         session.send(protocol::playback_state(self.status, time, self.speed, request))?;
         session.send(protocol::current_time(time))
     }
 
-    fn control(&mut self, control: &PlaybackControl, session: &Session) -> Result<(), SessionEnd> {
+    fn control(
+        &mut self,
+        control: &PlaybackControl,
+        session: &FoxgloveSession,
+    ) -> Result<(), SessionEnd> {
         if control.speed.is_finite() {
             self.speed = control.speed.clamp(MIN_SPEED, MAX_SPEED);
         }
@@ -173,7 +177,11 @@ impl Player {
         Ok(())
     }
 
-    fn advance(&mut self, real_time: Duration, session: &Session) -> Result<(), SessionEnd> {
+    fn advance(
+        &mut self,
+        real_time: Duration,
+        session: &FoxgloveSession,
+    ) -> Result<(), SessionEnd> {
         let end = self.position.saturating_add(real_time.mul_f32(self.speed).as_nanos() as i64);
         self.send_samples_before(end, session)?;
         self.position = end;
@@ -185,7 +193,11 @@ impl Player {
         self.report(None, session)
     }
 
-    fn send_samples_before(&mut self, end: i64, session: &Session) -> Result<(), SessionEnd> {
+    fn send_samples_before(
+        &mut self,
+        end: i64,
+        session: &FoxgloveSession,
+    ) -> Result<(), SessionEnd> {
         let scan = match &mut self.scan {
             Some(scan) => scan,
             None => {

@@ -50,7 +50,7 @@ pub(super) enum SessionEvent {
     PlaybackControl(PlaybackControl),
 }
 
-pub(super) struct Session {
+pub(super) struct FoxgloveSession {
     caller: Caller,
     requests: Receiver<ClientRequest>,
     frames: Sender<Frame>,
@@ -78,7 +78,7 @@ pub fn run(
     frames: Sender<Frame>,
 ) {
     let mut session =
-        Session { caller, requests, frames, channels: BTreeMap::new(), next_channel_id: 1 };
+        FoxgloveSession { caller, requests, frames, channels: BTreeMap::new(), next_channel_id: 1 };
     let ended = match mode {
         SessionMode::Live => live::run(store, sharded_topics, &mut session),
         SessionMode::Playback => playback::run(store, &mut session),
@@ -94,7 +94,7 @@ pub(super) fn open_snapshot(store: &Store) -> Result<StoreReader, StoreError> {
     StoreReader::open_among(store.dir(), store.replicator())
 }
 
-impl Session {
+impl FoxgloveSession {
     pub fn send(&self, frame: Frame) -> Result<(), SessionEnd> {
         self.frames.blocking_send(frame).map_err(|_| SessionEnd::Closed)
     }

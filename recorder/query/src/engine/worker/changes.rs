@@ -1,5 +1,5 @@
 //! Sends the commits of this store to a subscriber in another replica group, each as a list of
-//! [`Change`]s. The other end is [`ClusterFeed`](crate::ClusterFeed).
+//! [`FeedChange`]s. The other end is [`ClusterFeed`](crate::ClusterFeed).
 
 use std::io;
 use std::sync::Arc;
@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use tidewire_store::{Feed, FeedEvent, TopicMeta};
 use tidewire_table::{Run, wire};
 
-use crate::source::shards::Connection;
-use crate::source::shards::protocol::{Change, ChangedSample, Reply};
+use crate::source::shards::WorkerConnection;
+use crate::source::shards::protocol::{ChangedSample, FeedChange, WorkerReply};
 
 /// An empty list is sent after this time, to notice a subscriber that has left.
 const HEARTBEAT: Duration = Duration::from_millis(500);
@@ -17,14 +17,14 @@ const HEARTBEAT: Duration = Duration::from_millis(500);
 /// Returns when the subscriber has left, or the store or the worker has stopped.
 pub(super) fn send(
     feed: &Feed,
-    connection: &mut Connection,
+    connection: &mut WorkerConnection,
     is_running: &dyn Fn() -> bool,
 ) -> io::Result<()> {
     let mut changes = Vec::new();
     let mut sent_topics = Vec::new();
     while is_running() {
         // The first list is empty, and tells the subscriber that it is connected.
-        connection.send(&Reply::Ok(std::mem::take(&mut changes)))?;
+        connection.send(&WorkerReply::Ok(std::mem::take(&mut changes)))?;
 
         let start = Instant::now();
         match feed.next(HEARTBEAT) {
@@ -39,7 +39,7 @@ pub(super) fn send(
         }
         let lost = feed.take_lost();
         if lost > 0 {
-            changes.push(Change::Lost(lost));
+            changes.push(FeedChange::Lost(lost));
         }
     }
     Ok(())
@@ -49,18 +49,18 @@ pub(super) fn send(
 fn encode(
     event: &FeedEvent,
     sent_topics: &mut Vec<Arc<TopicMeta>>,
-    changes: &mut Vec<Change>,
+    changes: &mut Vec<FeedChange>,
 ) -> io::Result<()> {
     match event {
         FeedEvent::Rows(table, run) => {
             let mut bytes = Vec::new();
             wire::put(&mut bytes, &[(table.clone(), Run::clone(run))]);
-            changes.push(Change::Rows(bytes));
+            changes.push(FeedChange::Rows(bytes));
         }
         FeedEvent::Sample(meta, sample) => {
             let topic = announce_topic(meta, sent_topics, changes)?;
             let info = &sample.info;
-            changes.push(Change::Sample(ChangedSample {
+            changes.push(FeedChange::Sample(ChangedSample {
                 topic,
                 source_time: info.source_time,
                 reception_time: info.reception_time,
@@ -73,7 +73,7 @@ fn encode(
             }));
         }
         // The protocol has no form for other events, so the subscriber learns only their count.
-        other => changes.push(Change::Lost(other.count())),
+        other => changes.push(FeedChange::Lost(other.count())),
     }
     Ok(())
 }
@@ -83,12 +83,12 @@ fn encode(
 fn announce_topic(
     meta: &Arc<TopicMeta>,
     sent_topics: &mut Vec<Arc<TopicMeta>>,
-    changes: &mut Vec<Change>,
+    changes: &mut Vec<FeedChange>,
 ) -> io::Result<usize> {
     if let Some(number) = sent_topics.iter().position(|sent| Arc::ptr_eq(sent, meta)) {
         return Ok(number);
     }
-    changes.push(Change::Topic(serde_json::to_string(&**meta)?));
+    changes.push(FeedChange::Topic(serde_json::to_string(&**meta)?));
     sent_topics.push(meta.clone());
     Ok(sent_topics.len() - 1)
 }

@@ -28,9 +28,9 @@ use tokio::runtime::Runtime;
 
 use super::runtime::{new_runtime, shut_down};
 use crate::distributed::{PeerListener, listen_for_tasks};
-use crate::source::shards::protocol::{Failure, Opened, Reply, Request, Streamed};
-use crate::source::shards::{Connection, encode};
-use crate::source::{Catalog, Copies, ReadScope, ReaderPool};
+use crate::source::shards::protocol::{Failure, Opened, ScanMessage, WorkerReply, WorkerRequest};
+use crate::source::shards::{WorkerConnection, encode};
+use crate::source::{Catalog, IncomingMove, ReadScope, ReaderPool};
 use crate::sql::limits::{self, Cancellation};
 use crate::sql::{MemoryBudget, Sessions, default_memory};
 use snapshot::PinnedSnapshot;
@@ -59,7 +59,7 @@ struct WorkerState {
     /// new one.
     next_session: AtomicU64,
     /// This and the task server are started by the first request that needs them.
-    sql: OnceLock<Reply<SqlResources>>,
+    sql: OnceLock<WorkerReply<SqlResources>>,
     task_server: Mutex<Option<TaskServer>>,
 }
 
@@ -155,7 +155,7 @@ fn spawn_connection(worker: Weak<WorkerState>, stream: TcpStream) {
 /// The worker stops when its last strong reference is gone. So the connection holds none while it
 /// waits, or while it streams rows or changes.
 fn serve(weak_worker: &Weak<WorkerState>, stream: TcpStream) -> io::Result<()> {
-    let mut connection = Connection::new(stream, POLL_INTERVAL, QUERY_TIMEOUT)?;
+    let mut connection = WorkerConnection::new(stream, POLL_INTERVAL, QUERY_TIMEOUT)?;
     let mut session_guard: Option<SessionGuard> = None;
     let is_running = || weak_worker.strong_count() > 0;
     loop {
@@ -165,7 +165,7 @@ fn serve(weak_worker: &Weak<WorkerState>, stream: TcpStream) -> io::Result<()> {
         let Some(worker) = weak_worker.upgrade() else { return Ok(()) };
 
         match request {
-            Request::Open { group, version, position, digest } => {
+            WorkerRequest::Open { group, version, position, digest } => {
                 let opened = worker.open(group, version, position, digest);
                 session_guard = opened.as_ref().ok().map(|opened| SessionGuard {
                     sessions: worker.sessions.clone(),
@@ -173,28 +173,28 @@ fn serve(weak_worker: &Weak<WorkerState>, stream: TcpStream) -> io::Result<()> {
                 });
                 connection.send(&opened)?;
             }
-            Request::Close => session_guard = None,
-            Request::Call { session, call } => {
+            WorkerRequest::Close => session_guard = None,
+            WorkerRequest::Call { session, call } => {
                 match worker.snapshot(session).and_then(|snapshot| snapshot.call(call)) {
                     Ok(reply) => connection.send_bytes(&reply)?,
-                    Err(failure) => connection.send(&Reply::<()>::Err(failure))?,
+                    Err(failure) => connection.send(&WorkerReply::<()>::Err(failure))?,
                 }
             }
-            Request::Read { session, plan, partition, batch_rows, top } => {
+            WorkerRequest::Read { session, plan, partition, batch_rows, top } => {
                 let snapshot = worker.snapshot(session);
                 drop(worker);
                 let notes = snapshot.and_then(|snapshot| {
                     snapshot.stream_partition(plan, partition, batch_rows, top, &mut connection)
                 });
-                connection.send(&notes.map(Streamed::End))?;
+                connection.send(&notes.map(ScanMessage::End))?;
             }
-            Request::Tasks => return worker.serve_tasks(connection.into_stream()),
-            Request::Changes { group } => {
+            WorkerRequest::Tasks => return worker.serve_tasks(connection.into_stream()),
+            WorkerRequest::Changes { group } => {
                 let feed = worker.store(group).map(|store| store.subscribe());
                 drop(worker);
                 return match feed {
                     Ok(feed) => changes::send(&feed, &mut connection, &is_running),
-                    Err(failure) => connection.send(&Reply::<()>::Err(failure)),
+                    Err(failure) => connection.send(&WorkerReply::<()>::Err(failure)),
                 };
             }
         }
@@ -203,7 +203,7 @@ fn serve(weak_worker: &Weak<WorkerState>, stream: TcpStream) -> io::Result<()> {
 
 impl WorkerState {
     /// The worker's store, if that belongs to `group`.
-    fn store(&self, group: GroupId) -> Reply<Arc<Store>> {
+    fn store(&self, group: GroupId) -> WorkerReply<Arc<Store>> {
         let store = self.store.upgrade().ok_or_else(|| Failure::unavailable("it is stopping"))?;
         let shards = store.replicator().and_then(|replicator| replicator.shards());
         match shards.map(|shards| shards.own_group()) {
@@ -214,7 +214,7 @@ impl WorkerState {
         }
     }
 
-    fn sql(&self) -> Reply<&SqlResources> {
+    fn sql(&self) -> WorkerReply<&SqlResources> {
         let sql = self.sql.get_or_init(|| {
             let memory = MemoryBudget::new(default_memory()).map_err(Failure::unavailable)?;
             let sessions =
@@ -233,7 +233,7 @@ impl WorkerState {
         version: u64,
         position: u64,
         known_digest: Option<u64>,
-    ) -> Reply<Opened> {
+    ) -> WorkerReply<Opened> {
         let store = self.store(group)?;
         let state = self.sql()?.state.clone();
         let replicator = store.replicator().ok_or(Failure::OtherMap)?;
@@ -249,7 +249,7 @@ impl WorkerState {
             _ => return Err(Failure::OtherMap),
         };
         // Rows that are being moved here stay hidden until this group owns them.
-        catalog.copies = Copies::of(map, group, state.clone());
+        catalog.copies = IncomingMove::of(map, group, state.clone());
 
         let description = catalog.describe();
         let mut hasher = DefaultHasher::new();
@@ -269,7 +269,7 @@ impl WorkerState {
         shards: &dyn Shards,
         group: GroupId,
         version: u64,
-    ) -> Reply<Catalog> {
+    ) -> WorkerReply<Catalog> {
         // Topics are read from the files. These must have the samples that were moved here before
         // this version, so the version is checked before the sync too.
         let reads_files = store.has_topics();
@@ -287,7 +287,7 @@ impl WorkerState {
         if is_at_version { catalog } else { Err(Failure::OtherMap) }
     }
 
-    fn current_catalog(&self, store: &Store, reads_files: bool) -> Reply<Catalog> {
+    fn current_catalog(&self, store: &Store, reads_files: bool) -> WorkerReply<Catalog> {
         if reads_files {
             let snapshot = self.pool.snapshot(&ReadScope::all()).map_err(Failure::unavailable)?;
             return Ok(Catalog::new(snapshot));
@@ -299,7 +299,7 @@ impl WorkerState {
         Ok(Catalog::of_row_tables(store.tables()))
     }
 
-    fn snapshot(&self, session: u64) -> Reply<Arc<PinnedSnapshot>> {
+    fn snapshot(&self, session: u64) -> WorkerReply<Arc<PinnedSnapshot>> {
         let snapshot = self.sessions.lock().get(&session).cloned();
         snapshot.ok_or_else(|| Failure::unavailable(RELEASED))
     }

@@ -25,10 +25,10 @@ use tidewire_influxql::{SourceError, Table};
 use super::pages;
 use crate::rollup::{self, WithRollups};
 use crate::source::shards::protocol::{
-    Call, Defined, Failure, Notes, Planned, RemoteDamage, Reply, SeriesList, SeriesRequest, Streamed, Summary,
-    Top, TopicCounts,
+    DefinedTable, Failure, RemoteDamage, RemotePlan, RemoteTopK, ScanMessage, SeriesList,
+    SeriesRequest, SessionNotes, ShareSummary, SnapshotCall, TopicCounts, WorkerReply,
 };
-use crate::source::shards::{Connection, encode};
+use crate::source::shards::{WorkerConnection, encode};
 use crate::source::{Catalog, ScanRequest, TableId, TableSource};
 use crate::sql::ScanExec;
 
@@ -78,33 +78,35 @@ impl PinnedSnapshot {
     }
 
     /// Answers a call. The reply is already encoded, because its type depends on the call.
-    pub fn call(&self, call: Call) -> Reply<Vec<u8>> {
+    pub fn call(&self, call: SnapshotCall) -> WorkerReply<Vec<u8>> {
         let table = |id: &TableId| self.catalog.open(id).ok_or_else(not_in_snapshot);
         match call {
-            Call::Notes => self.reply(()),
-            Call::Topics => self.reply(self.topics().map_err(Failure::unavailable)?),
-            Call::Summary(id) => self.reply(summary(&*table(&id)?)?),
-            Call::Extent(id) => self.reply(table(&id)?.extent()),
-            Call::EndTime { table: None, .. } => self.reply(self.catalog.last_sample_time()),
-            Call::EndTime { table: Some(id), now } => {
+            SnapshotCall::Notes => self.reply(()),
+            SnapshotCall::Topics => self.reply(self.topics().map_err(Failure::unavailable)?),
+            SnapshotCall::Summary(id) => self.reply(summary(&*table(&id)?)?),
+            SnapshotCall::Extent(id) => self.reply(table(&id)?.extent()),
+            SnapshotCall::EndTime { table: None, .. } => {
+                self.reply(self.catalog.last_sample_time())
+            }
+            SnapshotCall::EndTime { table: Some(id), now } => {
                 self.reply(self.catalog.open(&id).and_then(|table| table.end_time(now)))
             }
-            Call::Rollups(table) => {
+            SnapshotCall::Rollups(table) => {
                 let coverage = rollup::coverage(&*self.open_share(&table)?, &self.catalog);
                 self.reply(coverage.map_err(Failure::unavailable)?)
             }
-            Call::Plan { table, projection, filters, limit } => {
+            SnapshotCall::Plan { table, projection, filters, limit } => {
                 let table = self.open_share(&table)?;
                 self.reply(self.plan_scan(table, projection, &filters, limit).map_err(to_failure)?)
             }
-            Call::Series(request) => {
+            SnapshotCall::Series(request) => {
                 let table = self.open_share(&request.table)?;
                 self.reply(self.open_reader(&*table, &request).map_err(Failure::unavailable)?)
             }
-            Call::Page { reader, request, series } => {
+            SnapshotCall::Page { reader, request, series } => {
                 self.reply(self.with_reader(reader, |table| pages::read(table, &request, &series))?)
             }
-            Call::Miss { reader, request, mut series } => {
+            SnapshotCall::Miss { reader, request, mut series } => {
                 series.sort_unstable();
                 self.with_reader(reader, |table| table.miss(&request.scan(&series)))?;
                 self.reply(())
@@ -112,11 +114,11 @@ impl PinnedSnapshot {
         }
     }
 
-    fn reply(&self, value: impl Serialize) -> Reply<Vec<u8>> {
-        encode(&Reply::Ok((value, self.notes()?))).map_err(Failure::unavailable)
+    fn reply(&self, value: impl Serialize) -> WorkerReply<Vec<u8>> {
+        encode(&WorkerReply::Ok((value, self.notes()?))).map_err(Failure::unavailable)
     }
 
-    fn notes(&self) -> Reply<Notes> {
+    fn notes(&self) -> WorkerReply<SessionNotes> {
         let diagnostics = &self.catalog.diagnostics;
         let tables = self.tables.lock();
         diagnostics.check().map_err(to_failure)?;
@@ -124,12 +126,16 @@ impl PinnedSnapshot {
             .iter()
             .filter_map(|table| table.warning().map(|warning| (table.id(), warning)))
             .collect();
-        Ok(Notes { damaged: diagnostics.damaged(), warnings: diagnostics.warnings(), of_tables })
+        Ok(SessionNotes {
+            damaged: diagnostics.damaged(),
+            warnings: diagnostics.warnings(),
+            of_tables,
+        })
     }
 
     /// Opens this group's rows of a table, with the columns that the table has in all groups
     /// together.
-    fn open_share(&self, table: &Defined) -> Reply<Arc<dyn TableSource>> {
+    fn open_share(&self, table: &DefinedTable) -> WorkerReply<Arc<dyn TableSource>> {
         let share = self.catalog.open_share(table).ok_or_else(not_in_snapshot)?;
         self.tables.lock().push(share.clone());
         Ok(share)
@@ -168,7 +174,7 @@ impl PinnedSnapshot {
         projection: Vec<usize>,
         filters: &[Vec<u8>],
         limit: Option<usize>,
-    ) -> Result<Planned> {
+    ) -> Result<RemotePlan> {
         let filters: Vec<Expr> =
             filters.iter().map(|bytes| Expr::from_bytes(bytes)).collect::<Result<_>>()?;
         let inexact = filters
@@ -190,7 +196,7 @@ impl PinnedSnapshot {
         let extent = scan.scan.extent();
         let mut plans = self.plans.lock();
         plans.push(PlannedScan { scan, residual_filter });
-        Ok(Planned { plan: plans.len() - 1, partitions, threads, extent, estimate })
+        Ok(RemotePlan { plan: plans.len() - 1, partitions, threads, extent, estimate })
     }
 
     /// A planned scan, or a part of its time range. It may return rows that its inexact filters
@@ -210,9 +216,9 @@ impl PinnedSnapshot {
         plan: usize,
         partition: usize,
         batch_rows: usize,
-        top: Option<Top>,
-        connection: &mut Connection,
-    ) -> Reply<Notes> {
+        top: Option<RemoteTopK>,
+        connection: &mut WorkerConnection,
+    ) -> WorkerReply<SessionNotes> {
         let PlannedScan { mut scan, residual_filter } =
             self.plans.lock().get(plan).cloned().ok_or_else(not_in_snapshot)?;
         if let Some(top) = top {
@@ -268,17 +274,17 @@ impl PinnedSnapshot {
         &self,
         reader: usize,
         read: impl FnOnce(&dyn Table) -> Result<T, SourceError>,
-    ) -> Reply<T> {
+    ) -> WorkerReply<T> {
         let reader = self.readers.lock().get(reader).cloned().ok_or_else(not_in_snapshot)?;
         read(&**reader.lock()).map_err(Failure::unavailable)
     }
 }
 
-fn send_batch(batch: &RecordBatch, connection: &mut Connection) -> Result<()> {
+fn send_batch(batch: &RecordBatch, connection: &mut WorkerConnection) -> Result<()> {
     let mut writer = StreamWriter::try_new(Vec::new(), &batch.schema())?;
     writer.write(batch)?;
     let bytes = writer.into_inner()?;
-    connection.send(&Reply::Ok(Streamed::Batch))?;
+    connection.send(&WorkerReply::Ok(ScanMessage::Batch))?;
     connection.send_bytes(&bytes)?;
     Ok(())
 }
@@ -299,9 +305,9 @@ fn coarsened(mut blocks: Vec<(i64, i64, u64)>) -> Vec<(i64, i64, u64)> {
     parts.collect()
 }
 
-fn summary(table: &dyn TableSource) -> Reply<Summary> {
+fn summary(table: &dyn TableSource) -> WorkerReply<ShareSummary> {
     let summary = table.summary().map_err(Failure::unavailable)?;
-    Ok(Summary {
+    Ok(ShareSummary {
         type_name: summary.type_name,
         rows: summary.rows.map_err(|error| RemoteDamage(error.to_string())),
         bytes: summary.bytes,

@@ -14,12 +14,12 @@ use crate::source::lists::{NANOSECONDS, SECONDS, nanoseconds};
 
 /// A selection of a block's samples, ascending.
 #[derive(Clone, Debug)]
-pub(crate) enum Selection<'a> {
+pub(crate) enum SampleSelection<'a> {
     Range(Range<usize>),
     Rows(&'a [u32]),
 }
 
-impl Selection<'_> {
+impl SampleSelection<'_> {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Range(range) => range.len(),
@@ -46,12 +46,12 @@ impl Selection<'_> {
 
     /// Selects the elements of the selected lists, given the `lengths` of all lists. `scratch` is
     /// an empty vector that the result may borrow.
-    fn elements<'p>(&self, lengths: &[i64], scratch: &'p mut Vec<u32>) -> Selection<'p> {
+    fn elements<'p>(&self, lengths: &[i64], scratch: &'p mut Vec<u32>) -> SampleSelection<'p> {
         let total = |rows: Range<usize>| lengths[rows].iter().sum::<i64>() as usize;
         match self {
             Self::Range(rows) => {
                 let first = total(0..rows.start);
-                Selection::Range(first..first + total(rows.clone()))
+                SampleSelection::Range(first..first + total(rows.clone()))
             }
             Self::Rows(rows) => {
                 let mut previous_row = 0;
@@ -61,7 +61,7 @@ impl Selection<'_> {
                     previous_row = row;
                     scratch.extend(first as u32..first as u32 + lengths[row] as u32);
                 }
-                Selection::Rows(scratch)
+                SampleSelection::Rows(scratch)
             }
         }
     }
@@ -82,7 +82,7 @@ impl Selection<'_> {
 }
 
 impl ColumnBuffer {
-    pub(crate) fn fill_times(&mut self, from: &[i64], selection: &Selection<'_>) {
+    pub(crate) fn fill_times(&mut self, from: &[i64], selection: &SampleSelection<'_>) {
         if let ColumnData::Nanoseconds(to, _) = &mut self.data {
             selection.copy(from, to);
             self.mark_valid(selection.len());
@@ -124,7 +124,7 @@ impl ColumnBuffer {
     pub(crate) fn fill(
         &mut self,
         leaves: &mut dyn Iterator<Item = &Leaf>,
-        selection: &Selection<'_>,
+        selection: &SampleSelection<'_>,
     ) {
         if let ColumnData::Struct(_, members) = &mut self.data {
             members.iter_mut().for_each(|member| member.fill(leaves, selection));
@@ -160,7 +160,7 @@ impl ColumnBuffer {
     }
 
     /// Appends the selected values of a column that has a single leaf.
-    fn fill_flat(&mut self, leaf: &Leaf, selection: &Selection<'_>) {
+    fn fill_flat(&mut self, leaf: &Leaf, selection: &SampleSelection<'_>) {
         match (&mut self.data, leaf) {
             (ColumnData::Bool(to), Leaf::Bool(from)) => selection.copy(from, to),
             (ColumnData::I64(to), Leaf::I64(from)) => selection.copy(from, to),
@@ -193,7 +193,7 @@ impl ColumnBuffer {
     fn fill_converted<T: Copy>(
         &mut self,
         from: &[T],
-        selection: &Selection<'_>,
+        selection: &SampleSelection<'_>,
         push: impl Fn(&mut Self, T),
     ) {
         selection.for_each(from, |value| {

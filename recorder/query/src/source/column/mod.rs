@@ -25,7 +25,7 @@ use datafusion::arrow::error::ArrowError;
 use tidewire_text::Decimal;
 
 pub(crate) use decimal::Digits;
-pub(crate) use fill::Selection;
+pub(crate) use fill::SampleSelection;
 pub(crate) use json::lists_from_json;
 
 /// A column under construction. Unlike Arrow's builders it can be truncated, to take back a sample

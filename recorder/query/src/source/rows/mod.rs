@@ -37,7 +37,7 @@ use series::RowSeries;
 
 use crate::error::QueryError;
 use crate::source::{
-    BatchScan, Diagnostics, Extent, Role, ScanRequest, TableId, TableSource, TableSummary,
+    BatchScan, ColumnRole, Diagnostics, Extent, ScanRequest, TableId, TableSource, TableSummary,
 };
 
 /// The type that `SHOW TABLES` lists for a table of rollups. No IDL type can have this name.
@@ -146,7 +146,7 @@ impl TableSource for RowSource {
         self.layout().scan_schema.clone()
     }
 
-    fn role_at(&self, column: usize) -> Role {
+    fn role_at(&self, column: usize) -> ColumnRole {
         self.layout().role(column)
     }
 

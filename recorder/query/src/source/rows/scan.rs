@@ -19,7 +19,7 @@ use super::filters::{PushedFilter, may_hold, select_series, tag_values};
 use super::schema::{RowColumn, RowSchema};
 use crate::source::{
     BatchScan, BatchSink, BlockSummary, ColumnSummary, Diagnostics, Extent, IndexFilter, Partition,
-    Run, ScanRequest, ValueBound,
+    ScanRequest, SeriesRun, ValueBound,
 };
 
 /// A batch has a cell for each row and column, NULL or not, so that of a very wide table has fewer
@@ -220,7 +220,7 @@ struct RowPartitionReader<'a> {
     sink: &'a mut dyn BatchSink,
     batch: RowBatchBuilder,
     /// The runs of the current batch.
-    runs: Vec<Run>,
+    runs: Vec<SeriesRun>,
     /// The rest of the limit. It is set to 0 when the sink fails or wants no more.
     rows_left: usize,
     /// An error waits here, since the store's callback cannot return one.
@@ -295,7 +295,7 @@ impl RowPartitionReader<'_> {
                 self.batch.push(&self.scan.view, series, piece, next_row, self.rows_left);
             next_row += appended;
             self.rows_left -= appended;
-            Run::close(&mut self.runs, series, self.batch.rows());
+            SeriesRun::close(&mut self.runs, series, self.batch.rows());
 
             // A batch that takes no row is full of long strings.
             if appended == 0 || self.batch.is_full() {

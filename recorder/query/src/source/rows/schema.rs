@@ -12,7 +12,7 @@ use tidewire_store::{Kind, LogicalType, TableView};
 
 use super::{decimals, lists};
 use crate::source::lists::{column_of, with_list_type};
-use crate::source::{Role, time_type};
+use crate::source::{ColumnRole, time_type};
 
 /// What a SQL column is read from. The names are the stored ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -136,13 +136,15 @@ impl RowSchema {
         Self { schema, scan_schema: Arc::new(Schema::new(fields)), sources }
     }
 
-    pub(crate) fn role(&self, column: usize) -> Role {
+    pub(crate) fn role(&self, column: usize) -> ColumnRole {
         match &self.sources[column] {
-            RowColumn::Time => Role::Time,
-            RowColumn::Tag(_) => Role::Tag,
-            RowColumn::Field(name) if **name == **self.schema.field(column).name() => Role::Field,
-            RowColumn::Field(_) | RowColumn::List(_) => Role::Derived,
-            RowColumn::Arrival => Role::Arrival,
+            RowColumn::Time => ColumnRole::Time,
+            RowColumn::Tag(_) => ColumnRole::Tag,
+            RowColumn::Field(name) if **name == **self.schema.field(column).name() => {
+                ColumnRole::Field
+            }
+            RowColumn::Field(_) | RowColumn::List(_) => ColumnRole::Derived,
+            RowColumn::Arrival => ColumnRole::Arrival,
         }
     }
 

@@ -18,13 +18,13 @@ const MAX_READ_BYTES: usize = 16 << 20;
 pub(crate) type KeepWaiting<'a> = dyn FnMut() -> bool + 'a;
 
 #[derive(Debug)]
-pub(crate) struct Connection(TcpStream);
+pub(crate) struct WorkerConnection(TcpStream);
 
 pub(crate) fn encode(message: &impl Serialize) -> io::Result<Vec<u8>> {
     postcard::to_extend(message, Vec::new()).map_err(io::Error::other)
 }
 
-impl Connection {
+impl WorkerConnection {
     pub fn new(
         stream: TcpStream,
         read_timeout: Duration,

@@ -1,8 +1,8 @@
 //! The names and columns that each replica group has, and those of all groups together.
 //!
-//! A group knows only the tables and columns of its own rows. It sends a [`Description`] of them to
-//! the coordinator of a query, which merges the [`TableDefinition`]s of each table, so that all
-//! groups read the table with the same columns.
+//! A group knows only the tables and columns of its own rows. It sends a [`GroupDescription`] of
+//! them to the coordinator of a query, which merges the [`TableDefinition`]s of each table, so that
+//! all groups read the table with the same columns.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -28,14 +28,14 @@ pub(crate) struct TableDefinition {
 
 /// All that planning needs to know of a group.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Description {
+pub(crate) struct GroupDescription {
     databases: BTreeMap<String, Database>,
     pub tables: BTreeMap<TableId, TableDefinition>,
     /// The longest window of any rollup in ns, or 0.
     pub longest_window: i64,
 }
 
-impl Description {
+impl GroupDescription {
     /// `topics` has the history of types of each topic.
     pub fn new(tables: &Tables, topics: impl Iterator<Item = Vec<Arc<TopicMeta>>>) -> Self {
         let rows = tables.catalog().tables.iter().filter_map(|name| {

@@ -1,7 +1,8 @@
 //! Sends requests to the recorders of a sharded cluster's replica groups.
 //!
 //! [`Groups`] has what all queries of a process share: a pool of idle connections, and the last
-//! description of each group's tables. A [`Link`] is a connection that is taken from that pool.
+//! description of each group's tables. A [`BusyConnection`] is a connection that is taken from that
+//! pool.
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
@@ -12,9 +13,9 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tidewire_store::replication::shards::{GroupId, Service, Shards};
 
-use super::connection::Connection;
-use super::description::Description;
-use super::protocol::Request;
+use super::connection::WorkerConnection;
+use super::description::GroupDescription;
+use super::protocol::WorkerRequest;
 
 /// A recorder that is silent for this long is probed.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,7 +30,7 @@ pub(crate) struct Groups {
     /// The shard map, and the means to reach each group.
     pub shards: Arc<dyn Shards>,
     /// The idle connections by address, the most recently used one last.
-    idle: Mutex<HashMap<String, Vec<Connection>>>,
+    idle: Mutex<HashMap<String, Vec<WorkerConnection>>>,
     last_contacts: Mutex<HashMap<GroupId, LastContact>>,
 }
 
@@ -45,14 +46,14 @@ pub(super) struct LastContact {
 #[derive(Clone, Debug)]
 pub(super) struct DigestedDescription {
     pub digest: u64,
-    pub description: Arc<Description>,
+    pub description: Arc<GroupDescription>,
 }
 
 /// A connection with a request in progress. Dropping it closes the connection.
-pub(crate) struct Link {
+pub(crate) struct BusyConnection {
     groups: Arc<Groups>,
     address: String,
-    pub connection: Connection,
+    pub connection: WorkerConnection,
 }
 
 impl Groups {
@@ -68,20 +69,21 @@ impl Groups {
         self.last_contacts.lock().insert(group, LastContact { since: Instant::now(), description });
     }
 
-    pub fn connect(&self, address: &str) -> io::Result<Connection> {
+    pub fn connect(&self, address: &str) -> io::Result<WorkerConnection> {
         let stream = self.shards.connect(address, Service::Sessions)?;
-        Connection::new(stream, PROBE_INTERVAL, WRITE_TIMEOUT)
+        WorkerConnection::new(stream, PROBE_INTERVAL, WRITE_TIMEOUT)
     }
 
     /// Sends a request, and waits for its first reply unless it `is_cancelled`.
     pub fn ask<T: DeserializeOwned>(
         self: &Arc<Self>,
         address: &str,
-        request: &Request,
+        request: &WorkerRequest,
         is_cancelled: &dyn Fn() -> bool,
-    ) -> io::Result<(T, Link)> {
+    ) -> io::Result<(T, BusyConnection)> {
         let exchange = |connection| {
-            let mut link = Link { groups: self.clone(), address: address.to_owned(), connection };
+            let mut link =
+                BusyConnection { groups: self.clone(), address: address.to_owned(), connection };
             link.connection.send(request)?;
             io::Result::Ok((link.receive(is_cancelled)?, link))
         };
@@ -105,7 +107,7 @@ impl Groups {
     }
 }
 
-impl Link {
+impl BusyConnection {
     pub fn receive<T: DeserializeOwned>(
         &mut self,
         is_cancelled: &dyn Fn() -> bool,

@@ -1,21 +1,22 @@
 //! The messages between a query and the workers of a sharded cluster's replica groups.
 //!
 //! A query first opens a snapshot on one recorder of a group, and gets a *session* number for it.
-//! SQL then calls [`Call::Plan`] and streams the plan's partitions with [`Request::Read`]. InfluxQL
-//! calls [`Call::Series`] and fetches rows with [`Call::Page`].
+//! SQL then calls [`SnapshotCall::Plan`] and streams the plan's partitions with
+//! [`WorkerRequest::Read`]. InfluxQL calls [`SnapshotCall::Series`] and fetches rows with
+//! [`SnapshotCall::Page`].
 //!
-//! Each [`Request`] but `Close` is answered by a [`Reply`]. They are encoded with postcard, so
-//! variants may only be appended.
+//! Each [`WorkerRequest`] but `Close` is answered by a [`WorkerReply`]. They are encoded with
+//! postcard, so variants may only be appended.
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::replication::shards::{GroupId, TagValues};
 
-use super::description::{Description, TableDefinition};
+use super::description::{GroupDescription, TableDefinition};
 use super::page::PageRequest;
 use crate::source::{Extent, TableId};
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Request {
+pub(crate) enum WorkerRequest {
     /// Pins a snapshot with the log up to `position`, until `Close` or the end of this connection.
     /// The reply is [`Opened`].
     Open {
@@ -27,22 +28,23 @@ pub(crate) enum Request {
         digest: Option<u64>,
     },
     Close,
-    /// Uses a snapshot, on any connection. The reply has [`Notes`] after its value.
+    /// Uses a snapshot, on any connection. The reply has [`SessionNotes`] after its value.
     Call {
         session: u64,
-        call: Call,
+        call: SnapshotCall,
     },
-    /// Streams a partition of a planned scan, as [`Streamed`] replies.
+    /// Streams a partition of a planned scan, as [`ScanMessage`] replies.
     Read {
         session: u64,
         plan: usize,
         partition: usize,
         batch_rows: usize,
-        top: Option<Top>,
+        top: Option<RemoteTopK>,
     },
     /// The rest of the connection is the gRPC of datafusion-distributed.
     Tasks,
-    /// The rest of the connection has replies with lists of [`Change`], at least one each second.
+    /// The rest of the connection has replies with lists of [`FeedChange`], at least one each
+    /// second.
     Changes {
         group: GroupId,
     },
@@ -50,12 +52,12 @@ pub(crate) enum Request {
 
 /// A question about a snapshot, with a single reply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Call {
-    /// Returns `()`, and so only the [`Notes`] that come with every reply.
+pub(crate) enum SnapshotCall {
+    /// Returns `()`, and so only the [`SessionNotes`] that come with every reply.
     Notes,
     /// Returns `Vec<TopicCounts>`.
     Topics,
-    /// Returns a [`Summary`].
+    /// Returns a [`ShareSummary`].
     Summary(TableId),
     /// Returns an [`Extent`].
     Extent(TableId),
@@ -63,9 +65,14 @@ pub(crate) enum Call {
     /// sample.
     EndTime { table: Option<TableId>, now: i64 },
     /// Returns `Vec<Coverage>`.
-    Rollups(Defined),
-    /// Plans a SQL scan, and returns [`Planned`]. The filters are in DataFusion's protobuf form.
-    Plan { table: Defined, projection: Vec<usize>, filters: Vec<Vec<u8>>, limit: Option<usize> },
+    Rollups(DefinedTable),
+    /// Plans a SQL scan, and returns [`RemotePlan`]. The filters are in DataFusion's protobuf form.
+    Plan {
+        table: DefinedTable,
+        projection: Vec<usize>,
+        filters: Vec<Vec<u8>>,
+        limit: Option<usize>,
+    },
     /// Opens a table for reading by series, and returns a [`SeriesList`].
     Series(SeriesRequest),
     /// Returns `Vec<SeriesPage>`, for as many of the leading `series` as fit, and at least one.
@@ -74,7 +81,7 @@ pub(crate) enum Call {
     Miss { reader: usize, request: PageRequest, series: Vec<usize> },
 }
 
-pub(crate) type Reply<T> = Result<T, Failure>;
+pub(crate) type WorkerReply<T> = Result<T, Failure>;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Failure {
@@ -88,7 +95,7 @@ pub(crate) enum Failure {
 
 /// A table with the columns that it has in all groups together.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Defined {
+pub(crate) struct DefinedTable {
     pub id: TableId,
     pub definition: TableDefinition,
 }
@@ -100,12 +107,12 @@ pub(crate) struct Opened {
     pub position: u64,
     pub digest: u64,
     /// `None` if the request had its digest.
-    pub description: Option<Description>,
+    pub description: Option<GroupDescription>,
 }
 
 /// The diagnostics of a session so far.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Notes {
+pub(crate) struct SessionNotes {
     pub damaged: Vec<String>,
     pub warnings: Vec<String>,
     /// The warnings about single tables.
@@ -126,7 +133,7 @@ pub(crate) struct TopicCounts {
 
 /// A group's part of a line of `SHOW TABLES`.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Summary {
+pub(crate) struct ShareSummary {
     pub type_name: Option<String>,
     /// The row count, or the damage that prevents counting.
     pub rows: Result<u64, RemoteDamage>,
@@ -144,8 +151,8 @@ pub(crate) struct RemoteDamage(pub String);
 
 /// A scan that a worker keeps ready.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Planned {
-    /// The number by which [`Request::Read`] refers to the scan.
+pub(crate) struct RemotePlan {
+    /// The number by which [`WorkerRequest::Read`] refers to the scan.
     pub plan: usize,
     pub partitions: usize,
     /// How many partitions the recorder can read at once.
@@ -157,7 +164,7 @@ pub(crate) struct Planned {
 
 /// A sort with a limit, described by its first key. A worker may leave out rows beyond the limit.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Top {
+pub(crate) struct RemoteTopK {
     pub column: usize,
     pub is_time: bool,
     pub descending: bool,
@@ -166,15 +173,15 @@ pub(crate) struct Top {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Streamed {
+pub(crate) enum ScanMessage {
     /// The next frame is an Arrow IPC stream with one batch.
     Batch,
-    End(Notes),
+    End(SessionNotes),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SeriesRequest {
-    pub table: Defined,
+    pub table: DefinedTable,
     pub times: (i64, i64),
     pub conditions: TagValues,
     pub with_rollups: bool,
@@ -184,7 +191,8 @@ pub(crate) struct SeriesRequest {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SeriesList {
-    /// The number by which [`Call::Page`] and [`Call::Miss`] refer to the open table.
+    /// The number by which [`SnapshotCall::Page`] and [`SnapshotCall::Miss`] refer to the open
+    /// table.
     pub reader: usize,
     /// The number of each series in that reader, and its values of the definition's tags.
     pub series: Vec<(usize, Vec<String>)>,
@@ -192,7 +200,7 @@ pub(crate) struct SeriesList {
 
 /// An event of a group's feed.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Change {
+pub(crate) enum FeedChange {
     /// Rows of a table, in the encoding of the journal.
     Rows(Vec<u8>),
     /// A topic's description as JSON. Samples refer to it by its position among these events.

@@ -15,8 +15,11 @@ use datafusion_proto::bytes::Serializeable;
 use tidewire_store::StoreError;
 
 use super::parallel::in_parallel;
-use super::protocol::{Call, Defined, Failure, Planned, Reply, Request, Streamed, Top};
-use super::session::{RemoteSnapshot, Session};
+use super::protocol::{
+    DefinedTable, Failure, RemotePlan, RemoteTopK, ScanMessage, SnapshotCall, WorkerReply,
+    WorkerRequest,
+};
+use super::session::{ClusterSession, RemoteSnapshot};
 use crate::source::{
     BatchScan, BatchSink, BlockSummary, Extent, IndexFilter, Partition, ScanRequest,
 };
@@ -26,11 +29,11 @@ use crate::source::{
 /// Its "series" are the partitions of those plans. So it has no runs, and is read only with the
 /// columns and times of its request.
 pub(crate) struct ShardScan {
-    session: Arc<Session>,
+    session: Arc<ClusterSession>,
     /// The names of the groups that were asked.
     groups: Vec<String>,
     /// The request for a plan.
-    plan_call: Call,
+    plan_call: SnapshotCall,
     plans: Vec<GroupPlan>,
     partitions: Vec<RemotePartition>,
     /// The indices of `partitions`, which serve as series numbers.
@@ -41,7 +44,7 @@ pub(crate) struct ShardScan {
 }
 
 /// A snapshot, and the scan that its worker has planned.
-type GroupPlan = (Arc<RemoteSnapshot>, Planned);
+type GroupPlan = (Arc<RemoteSnapshot>, RemotePlan);
 
 #[derive(Clone, Copy)]
 struct RemotePartition {
@@ -57,8 +60,8 @@ fn external(error: StoreError) -> DataFusionError {
 impl ShardScan {
     /// Has the scan planned on each of `remotes` that has the table.
     pub(super) fn new(
-        session: &Arc<Session>,
-        table: &Defined,
+        session: &Arc<ClusterSession>,
+        table: &DefinedTable,
         mut remotes: Vec<Arc<RemoteSnapshot>>,
         schema: SchemaRef,
         request: &ScanRequest,
@@ -68,13 +71,13 @@ impl ShardScan {
 
         let filters = request.filters.iter().map(|filter| Ok(filter.to_bytes()?.to_vec()));
         let filters: Vec<Vec<u8>> = filters.collect::<Result<_>>()?;
-        let plan_call = Call::Plan {
+        let plan_call = SnapshotCall::Plan {
             table: table.clone(),
             projection: request.projection.clone(),
             filters: filters.clone(),
             limit: request.limit,
         };
-        let plans: Vec<Planned> =
+        let plans: Vec<RemotePlan> =
             session.call_each(&remotes, || plan_call.clone()).map_err(external)?;
 
         let mut partitions = Vec::new();
@@ -122,14 +125,14 @@ impl ShardScan {
     pub fn read_top(
         &self,
         partition: &Partition,
-        top: Option<Top>,
+        top: Option<RemoteTopK>,
         sink: &mut dyn BatchSink,
     ) -> Result<()> {
         for number in &partition.series {
             let RemotePartition { plan_index, partition } = self.partitions[*number as usize];
             let (remote, planned) = &self.plans[plan_index];
             let batch_rows = sink.batch_rows();
-            let request = Request::Read {
+            let request = WorkerRequest::Read {
                 session: remote.id,
                 plan: planned.plan,
                 partition,
@@ -153,15 +156,15 @@ impl ShardScan {
     fn stream(
         &self,
         remote: &RemoteSnapshot,
-        request: &Request,
+        request: &WorkerRequest,
         sink: &mut dyn BatchSink,
-    ) -> io::Result<Reply<()>> {
+    ) -> io::Result<WorkerReply<()>> {
         let (mut reply, mut link) =
             self.session.groups.ask(&remote.address, request, &|| sink.is_closed())?;
         loop {
             match reply {
-                Ok(Streamed::Batch) => {}
-                Ok(Streamed::End(notes)) => {
+                Ok(ScanMessage::Batch) => {}
+                Ok(ScanMessage::End(notes)) => {
                     self.session.record_notes(remote, notes);
                     link.release();
                     return Ok(Ok(()));
@@ -172,7 +175,7 @@ impl ShardScan {
             if !self.pass_on(&bytes, sink).map_err(io::Error::other)? {
                 return Ok(Ok(()));
             }
-            reply = link.receive::<Reply<Streamed>>(&|| sink.is_closed())?;
+            reply = link.receive::<WorkerReply<ScanMessage>>(&|| sink.is_closed())?;
         }
     }
 

@@ -15,8 +15,8 @@ use tidewire_store::StoreError;
 
 use super::page::{PagePiece, PageRequest, PageWindows, SeriesPage};
 use super::parallel::in_parallel;
-use super::protocol::{Call, SeriesList, SeriesRequest};
-use super::session::{RemoteSnapshot, Session};
+use super::protocol::{SeriesList, SeriesRequest, SnapshotCall};
+use super::session::{ClusterSession, RemoteSnapshot};
 use crate::source::table::{IsInOneWindow, rows_only};
 
 /// The first page of a newest-first scan has this many rows of a series, which are often enough.
@@ -35,7 +35,7 @@ pub(super) type Locate =
     Box<dyn Fn(&RangeInclusive<i64>) -> Result<Vec<Arc<RemoteSnapshot>>, StoreError> + Send + Sync>;
 
 pub(super) struct ShardSeries {
-    session: Arc<Session>,
+    session: Arc<ClusterSession>,
     tags: Vec<String>,
     fields: Vec<Field>,
     request: SeriesRequest,
@@ -178,7 +178,7 @@ fn rank(time: i64, newest_first: bool) -> i64 {
 
 impl ShardSeries {
     pub fn new(
-        session: Arc<Session>,
+        session: Arc<ClusterSession>,
         tags: Vec<String>,
         fields: Vec<Field>,
         request: SeriesRequest,
@@ -263,7 +263,8 @@ impl ShardSeries {
         series: &[usize],
     ) -> Result<Vec<SeriesPage>, StoreError> {
         let GroupReader { remote, id } = &index.readers[reader];
-        let call = Call::Page { reader: *id, request: request.clone(), series: series.to_vec() };
+        let call =
+            SnapshotCall::Page { reader: *id, request: request.clone(), series: series.to_vec() };
         self.session.call(remote, call)
     }
 
@@ -367,7 +368,7 @@ impl Table for ShardSeries {
         }
         let remotes = (self.locate)(times)?;
         let times = times.clone().into_inner();
-        let call = || Call::Series(SeriesRequest { times, ..self.request.clone() });
+        let call = || SnapshotCall::Series(SeriesRequest { times, ..self.request.clone() });
         let lists: Vec<SeriesList> = self.session.call_each(&remotes, call)?;
 
         let mut readers = Vec::new();
@@ -412,7 +413,11 @@ impl Table for ShardSeries {
         let request = page_request(scan, None);
         let replies = in_parallel(&by_reader(parts.filter(has_rollups)), |(reader, series)| {
             let GroupReader { remote, id } = &index.readers[*reader];
-            let call = Call::Miss { reader: *id, request: request.clone(), series: series.clone() };
+            let call = SnapshotCall::Miss {
+                reader: *id,
+                request: request.clone(),
+                series: series.clone(),
+            };
             self.session.call::<()>(remote, call)
         });
         Ok(replies.into_iter().collect::<Result<(), _>>()?)

@@ -1,7 +1,8 @@
 //! One query's snapshots in the replica groups of a sharded cluster, and its calls to them.
 //!
 //! A query is planned with a *description* of each group's tables. It *pins* a snapshot on one
-//! recorder of a group when it first needs that group, and keeps it until the [`Session`] ends.
+//! recorder of a group when it first needs that group, and keeps it until the [`ClusterSession`]
+//! ends.
 //!
 //! The first attempt of a query plans with descriptions that are up to [`DESCRIPTION_TTL`] old, and
 //! opens only the groups that it needs. If one of those has changed, the next attempt opens all
@@ -17,10 +18,10 @@ use tidewire_store::StoreError;
 use tidewire_store::replication::shards::{GroupId, ShardMap, TagValues};
 
 use super::attempt::Attempt;
-use super::description::{Description, TableDefinition};
-use super::groups::{DigestedDescription, Groups, LastContact, Link};
+use super::description::{GroupDescription, TableDefinition};
+use super::groups::{BusyConnection, DigestedDescription, Groups, LastContact};
 use super::parallel::in_parallel;
-use super::protocol::{Call, Failure, Notes, Opened, Reply, Request};
+use super::protocol::{Failure, Opened, SessionNotes, SnapshotCall, WorkerReply, WorkerRequest};
 use crate::source::{Diagnostics, TableId};
 
 const DESCRIPTION_TTL: Duration = Duration::from_secs(1);
@@ -30,7 +31,7 @@ const FAILURE_TTL: Duration = Duration::from_secs(10);
 const MAP_TIMEOUT: Duration = Duration::from_secs(10);
 const MAP_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-pub(crate) struct Session {
+pub(crate) struct ClusterSession {
     pub groups: Arc<Groups>,
     pub map: Arc<ShardMap>,
     /// What the query is planned with. Unavailable groups have no entry.
@@ -57,9 +58,9 @@ pub(crate) struct RemoteSnapshot {
     /// The worker's number for the snapshot, which the protocol calls `session`.
     pub id: u64,
     digest: u64,
-    pub description: Arc<Description>,
+    pub description: Arc<GroupDescription>,
     /// The connection that pins it. `None` only while it is dropped.
-    holder: Option<Link>,
+    holder: Option<BusyConnection>,
 }
 
 impl RemoteSnapshot {
@@ -71,14 +72,14 @@ impl RemoteSnapshot {
 impl Drop for RemoteSnapshot {
     fn drop(&mut self) {
         if let Some(mut holder) = self.holder.take()
-            && holder.connection.send(&Request::Close).is_ok()
+            && holder.connection.send(&WorkerRequest::Close).is_ok()
         {
             holder.release();
         }
     }
 }
 
-impl Session {
+impl ClusterSession {
     /// Starts a session, and waits for the groups to agree on the shard map if necessary. Returns
     /// `None` if the cluster is not sharded.
     pub fn start(
@@ -207,14 +208,14 @@ impl Session {
     fn pin_on(&self, group: GroupId, address: &str) -> Result<RemoteSnapshot, Failure> {
         let shards = &self.groups.shards;
         let cached = self.groups.last_contact(group).and_then(|contact| contact.description);
-        let request = Request::Open {
+        let request = WorkerRequest::Open {
             group,
             version: self.map.version,
             // The snapshot must have as much of the group's log as this process has ever seen.
             position: shards.position(group, 0),
             digest: cached.as_ref().map(|cached| cached.digest),
         };
-        let asked = self.groups.ask::<Reply<Opened>>(address, &request, &|| false);
+        let asked = self.groups.ask::<WorkerReply<Opened>>(address, &request, &|| false);
         let (reply, link) = asked.map_err(Failure::unavailable)?;
         let Opened { session, position, digest, description } = match reply {
             Ok(opened) => opened,
@@ -317,7 +318,7 @@ impl Session {
         opened.filter(|remote| self.is_current(remote)).collect()
     }
 
-    pub fn descriptions(&self) -> impl Iterator<Item = &Description> {
+    pub fn descriptions(&self) -> impl Iterator<Item = &GroupDescription> {
         self.descriptions.values().map(|planned| &*planned.description)
     }
 
@@ -336,10 +337,11 @@ impl Session {
     pub fn call<T: DeserializeOwned>(
         &self,
         remote: &RemoteSnapshot,
-        call: Call,
+        call: SnapshotCall,
     ) -> Result<T, StoreError> {
-        let request = Request::Call { session: remote.id, call };
-        let asked = self.groups.ask::<Reply<(T, Notes)>>(&remote.address, &request, &|| false);
+        let request = WorkerRequest::Call { session: remote.id, call };
+        let asked =
+            self.groups.ask::<WorkerReply<(T, SessionNotes)>>(&remote.address, &request, &|| false);
         let (reply, link) =
             asked.map_err(|error| self.failed(remote, Failure::unavailable(error)))?;
         link.release();
@@ -352,7 +354,7 @@ impl Session {
     pub fn call_each<T: DeserializeOwned + Send>(
         &self,
         remotes: &[Arc<RemoteSnapshot>],
-        call: impl Fn() -> Call + Sync,
+        call: impl Fn() -> SnapshotCall + Sync,
     ) -> Result<Vec<T>, StoreError> {
         in_parallel(remotes, |remote| self.call(remote, call())).into_iter().collect()
     }
@@ -360,7 +362,7 @@ impl Session {
     /// Where a table ends in the available groups. Without a table it is the time of the last
     /// sample.
     pub fn end_time(&self, table: Option<TableId>, now: i64) -> Option<i64> {
-        let call = || Call::EndTime { table: table.clone(), now };
+        let call = || SnapshotCall::EndTime { table: table.clone(), now };
         let ends = self.call_each::<Option<i64>>(&self.available(&self.owners()), call);
         match ends {
             Ok(ends) => ends.into_iter().flatten().max(),
@@ -373,7 +375,8 @@ impl Session {
 
     /// Fetches what the open snapshots have to report.
     pub fn collect_notes(&self) -> Result<(), StoreError> {
-        self.call_each::<()>(&self.open_snapshots().collect::<Vec<_>>(), || Call::Notes).map(drop)
+        self.call_each::<()>(&self.open_snapshots().collect::<Vec<_>>(), || SnapshotCall::Notes)
+            .map(drop)
     }
 
     /// The addresses of the recorders with an open snapshot.
@@ -389,7 +392,7 @@ impl Session {
     pub(super) fn record_notes(
         &self,
         remote: &RemoteSnapshot,
-        Notes { damaged, warnings, of_tables }: Notes,
+        SessionNotes { damaged, warnings, of_tables }: SessionNotes,
     ) {
         for what in damaged {
             self.diagnostics.report_damage(format_args!("{}: {what}", remote.address));

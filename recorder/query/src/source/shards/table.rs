@@ -19,21 +19,21 @@ use tidewire_store::rollups::{Coverage, Windows};
 use tidewire_store::{DATABASE, Rollup, StoreError, TableName};
 
 use super::conditions::of_filters;
-use super::protocol::{Call, Defined, RemoteDamage, SeriesRequest, Summary};
+use super::protocol::{DefinedTable, RemoteDamage, SeriesRequest, ShareSummary, SnapshotCall};
 use super::scan::ShardScan;
 use super::series::{Locate, ShardSeries};
-use super::session::{RemoteSnapshot, Session};
+use super::session::{ClusterSession, RemoteSnapshot};
 use crate::source::rows::{self, ClusterColumns, RowSchema};
 use crate::source::topic::{self, TopicSchema};
 use crate::source::{
-    BatchScan, Extent, IndexFilter, Role, ScanRequest, TableId, TableSource, TableSummary,
+    BatchScan, ColumnRole, Extent, IndexFilter, ScanRequest, TableId, TableSource, TableSummary,
 };
 
 const ALL_TIME: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 
 #[derive(Clone)]
 pub(crate) struct ShardedSource {
-    session: Arc<Session>,
+    session: Arc<ClusterSession>,
     id: TableId,
     name: String,
     /// The snapshot of one group, if this source stands only for that group's share.
@@ -45,7 +45,7 @@ pub(crate) struct ShardedSource {
 /// The columns of a table in all groups together.
 struct MergedColumns {
     /// The form in which they are sent to the groups.
-    defined: Defined,
+    defined: DefinedTable,
     layout: ShardedLayout,
 }
 
@@ -55,7 +55,7 @@ enum ShardedLayout {
 }
 
 impl ShardedSource {
-    pub fn new(session: Arc<Session>, id: TableId, name: String) -> Self {
+    pub fn new(session: Arc<ClusterSession>, id: TableId, name: String) -> Self {
         Self { session, id, name, only_group: None, merged: Arc::default() }
     }
 
@@ -70,7 +70,7 @@ impl ShardedSource {
                     ShardedLayout::Rows(columns, schema)
                 }
             };
-            MergedColumns { defined: Defined { id: self.id.clone(), definition }, layout }
+            MergedColumns { defined: DefinedTable { id: self.id.clone(), definition }, layout }
         })
     }
 
@@ -138,7 +138,7 @@ impl ShardedSource {
     ) -> Result<Vec<Arc<RemoteSnapshot>>> {
         let mut conditions = of_filters(filters);
         let table: &dyn TableSource = self;
-        conditions.retain(|(column, _)| table.role(column) == Some(Role::Tag));
+        conditions.retain(|(column, _)| table.role(column) == Some(ColumnRole::Tag));
         let snapshots =
             self.snapshots(&IndexFilter::all_exact(filters).times(), &conditions, with_rollups);
         snapshots.map_err(|error| DataFusionError::External(error.into()))
@@ -154,8 +154,8 @@ impl ShardedSource {
         Ok(self.holders(self.snapshots(&ALL_TIME, &Vec::new(), false)?))
     }
 
-    fn summaries(&self) -> Result<Vec<Summary>, StoreError> {
-        self.session.call_each(&self.all_holders()?, || Call::Summary(self.id.clone()))
+    fn summaries(&self) -> Result<Vec<ShareSummary>, StoreError> {
+        self.session.call_each(&self.all_holders()?, || SnapshotCall::Summary(self.id.clone()))
     }
 
     fn reader(&self, memory: usize, with_rollups: bool) -> ShardSeries {
@@ -242,7 +242,7 @@ impl TableSource for ShardedSource {
         }
     }
 
-    fn role_at(&self, column: usize) -> Role {
+    fn role_at(&self, column: usize) -> ColumnRole {
         match &self.merged().layout {
             ShardedLayout::Rows(_, layout) => layout.role(column),
             ShardedLayout::Topic(layout) => layout.role(column),
@@ -251,7 +251,7 @@ impl TableSource for ShardedSource {
 
     fn identifies_series(&self, column: usize) -> bool {
         match &self.merged().layout {
-            ShardedLayout::Rows(_, layout) => layout.role(column) == Role::Tag,
+            ShardedLayout::Rows(_, layout) => layout.role(column) == ColumnRole::Tag,
             ShardedLayout::Topic(layout) => layout.identifies_series(column),
         }
     }
@@ -313,8 +313,9 @@ impl TableSource for ShardedSource {
         if remotes.len() < groups.len() {
             return Extent::default();
         }
-        let shares =
-            self.session.call_each(&self.holders(remotes), || Call::Extent(self.id.clone()));
+        let shares = self
+            .session
+            .call_each(&self.holders(remotes), || SnapshotCall::Extent(self.id.clone()));
         shares.map(Extent::union).unwrap_or_default()
     }
 
@@ -338,7 +339,7 @@ impl TableSource for ShardedSource {
         if self.is_rollup() || self.session.longest_window() == 0 {
             return Ok(Vec::new());
         }
-        let call = || Call::Rollups(self.merged().defined.clone());
+        let call = || SnapshotCall::Rollups(self.merged().defined.clone());
         let shares = self.session.call_each::<Vec<Coverage>>(&self.all_holders()?, call)?;
         let by_length: BTreeMap<i64, Coverage> =
             shares.into_iter().flatten().map(|rollup| (rollup.every, rollup)).collect();

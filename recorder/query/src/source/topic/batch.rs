@@ -21,7 +21,7 @@ use super::earlier_types::EarlierType;
 use super::schema::{TopicColumn, TopicSchema};
 use crate::source::column::ColumnBuffer;
 
-pub(crate) use crate::source::column::Selection;
+pub(crate) use crate::source::column::SampleSelection;
 
 /// A batch ends when its payloads exceed this size, so that large images do not fill memory.
 pub(super) const MAX_BATCH_BYTES: usize = 32 << 20;

@@ -35,7 +35,7 @@ use series::TopicSeries;
 pub(super) use series::tags_and_fields;
 
 use crate::source::{
-    BatchScan, Extent, IndexFilter, Role, ScanRequest, Snapshot, TableId, TableSource,
+    BatchScan, ColumnRole, Extent, IndexFilter, ScanRequest, Snapshot, TableId, TableSource,
     TableSummary, ValueBound,
 };
 
@@ -111,7 +111,7 @@ impl TableSource for TopicSource {
         self.context().layout.scan_schema.clone()
     }
 
-    fn role_at(&self, column: usize) -> Role {
+    fn role_at(&self, column: usize) -> ColumnRole {
         self.context().layout.role(column)
     }
 

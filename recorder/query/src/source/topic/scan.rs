@@ -24,7 +24,7 @@ use tidewire_store::{Chunk, Chunks, StoreError};
 use super::context::TopicContext;
 use super::summary::ChunkSummarizer;
 use crate::source::{
-    BatchScan, BatchSink, BlockSummary, Extent, IndexFilter, Partition, Role, ScanRequest,
+    BatchScan, BatchSink, BlockSummary, ColumnRole, Extent, IndexFilter, Partition, ScanRequest,
     ValueBound, depends_only_on, matching_rows,
 };
 use key_filter::KeyFilter;
@@ -107,7 +107,7 @@ impl TopicScan {
         if is_outermost && let Some(slices) = summarizer.of_slices(chunk) {
             return Some(slices);
         }
-        if columns.iter().all(|column| self.topic.layout.role(*column) == Role::Time) {
+        if columns.iter().all(|column| self.topic.layout.role(*column) == ColumnRole::Time) {
             return None;
         }
         summarizer.of_pages(chunk, &self.topic.snapshot.by_instance(chunk)?)

@@ -17,7 +17,7 @@ use tidewire_store::TopicMeta;
 
 use super::value_column::{ValueColumn, add_earlier_type, is_integer, sql_field};
 use crate::source::lists::{self, MemberTypes};
-use crate::source::{Role, depends_only_on, time_type};
+use crate::source::{ColumnRole, depends_only_on, time_type};
 
 /// What a SQL column is read from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,9 +100,9 @@ impl TopicSchema {
         }
     }
 
-    pub(crate) fn role(&self, column: usize) -> Role {
-        // `Role::Key` promises that a rollup can restore the value. A rollup has keys as text, and
-        // no value for an empty one. After a type change that could also mean NULL.
+    pub(crate) fn role(&self, column: usize) -> ColumnRole {
+        // `ColumnRole::Key` promises that a rollup can restore the value. A rollup has keys as
+        // text, and no value for an empty one. After a type change that could also mean NULL.
         let is_restorable = |member: &Column| {
             member.key
                 && self.has_one_type
@@ -110,10 +110,10 @@ impl TopicSchema {
                     || matches!(member.ty, ColumnType::Text | ColumnType::Bool))
         };
         match self.source(column) {
-            TopicColumn::Time => Role::Time,
-            TopicColumn::Point => Role::Tag,
-            TopicColumn::Value(value) if is_restorable(&self.values[value]) => Role::Key,
-            _ => Role::Derived,
+            TopicColumn::Time => ColumnRole::Time,
+            TopicColumn::Point => ColumnRole::Tag,
+            TopicColumn::Value(value) if is_restorable(&self.values[value]) => ColumnRole::Key,
+            _ => ColumnRole::Derived,
         }
     }
 
@@ -125,15 +125,15 @@ impl TopicSchema {
         }
     }
 
-    /// The columns of [`Role::Key`].
+    /// The columns of [`ColumnRole::Key`].
     pub(crate) fn key_columns(&self) -> Vec<usize> {
-        (0..self.sources.len()).filter(|column| self.role(*column) == Role::Key).collect()
+        (0..self.sources.len()).filter(|column| self.role(*column) == ColumnRole::Key).collect()
     }
 
     /// Whether a filter is a function of key members alone.
     pub(crate) fn is_on_keys(&self, filter: &Expr) -> bool {
         depends_only_on(filter, |name| {
-            self.schema.index_of(name).is_ok_and(|column| self.role(column) == Role::Key)
+            self.schema.index_of(name).is_ok_and(|column| self.role(column) == ColumnRole::Key)
         })
     }
 }

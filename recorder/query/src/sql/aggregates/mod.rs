@@ -19,7 +19,7 @@ use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::AggregateUDF;
 
 pub(super) use keys::{Key, float_ordinal, keys, ordinals};
-pub(super) use moments::{CoMoments, Moments, Relation, Spread};
+pub(super) use moments::{BivariateStatistic, CoMoments, Moments, SpreadStatistic};
 pub(super) use ordered_set::OrderedSet;
 pub(super) use quantile::{Quantile, fraction};
 pub(super) use sliding::Sliding;

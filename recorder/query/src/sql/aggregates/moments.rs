@@ -72,14 +72,14 @@ impl Summary for Moments {
 
 /// A statistic of one variable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Spread {
+pub enum SpreadStatistic {
     SampleVariance,
     PopulationVariance,
     SampleDeviation,
     PopulationDeviation,
 }
 
-impl Spread {
+impl SpreadStatistic {
     /// Each statistic with the name of its SQL function.
     pub const ALL: [(&str, Self); 4] = [
         ("var", Self::SampleVariance),
@@ -99,7 +99,7 @@ impl Spread {
     }
 }
 
-impl Summarise for Spread {
+impl Summarise for SpreadStatistic {
     type Summary = Moments;
 
     fn summarise_values(&self, args: &[ArrayRef]) -> Result<Vec<Moments>> {
@@ -181,7 +181,7 @@ impl Summary for CoMoments {
 
 /// A statistic of two variables. The arguments are `y` and `x`, in that order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Relation {
+pub enum BivariateStatistic {
     Correlation,
     SampleCovariance,
     PopulationCovariance,
@@ -196,7 +196,7 @@ pub enum Relation {
     Products,
 }
 
-impl Relation {
+impl BivariateStatistic {
     /// Each statistic with the name of its SQL function.
     pub const ALL: [(&str, Self); 12] = [
         ("corr", Self::Correlation),
@@ -235,7 +235,7 @@ impl Relation {
     }
 }
 
-impl Summarise for Relation {
+impl Summarise for BivariateStatistic {
     type Summary = CoMoments;
 
     fn summarise_values(&self, args: &[ArrayRef]) -> Result<Vec<CoMoments>> {

@@ -28,7 +28,7 @@ pub(crate) fn parse(state: &SessionState, sql: &str) -> Result<Statement, DataFu
     let dialect = BoundedDialect::for_statement(sql);
     let tokens = tokenize(sql, &dialect)?;
     let mut statement = parse_tokens(tokens, &dialect, state)?;
-    if let Some(tree) = names::inner(&mut statement) {
+    if let Some(tree) = names::syntax_tree(&mut statement) {
         tree_size::balance_and_check(tree).map_err(|error| refuse(error.to_string()))?;
     }
     Ok(statement)

@@ -34,7 +34,7 @@ use tables::find_table;
 
 /// What [`resolve`] has found out about a statement.
 #[derive(Default)]
-pub(crate) struct Resolved {
+pub(crate) struct ResolvedNames {
     /// The tables that the statement reads.
     pub used: Vec<String>,
     /// The hidden columns that it names.
@@ -50,8 +50,8 @@ pub(crate) fn resolve(
     known_tables: &[String],
     schema: &str,
     columns_of: impl Fn(&str) -> Option<TableColumns>,
-) -> Resolved {
-    let Some(sql) = inner(statement) else { return Resolved::default() };
+) -> ResolvedNames {
+    let Some(sql) = syntax_tree(statement) else { return ResolvedNames::default() };
     let mut declared = DeclaredNames::default();
     let _ = sql.visit(&mut declared);
     let FoundTables { used, notes, reads_catalog } =
@@ -69,7 +69,7 @@ pub(crate) fn resolve(
     qualifiers::shorten(sql, &tables, &used);
     let hidden = columns::resolve(sql, &tables);
     wildcards::exclude(sql, &tables, &hidden);
-    Resolved { used, hidden, notes }
+    ResolvedNames { used, hidden, notes }
 }
 
 #[derive(Default)]
@@ -113,7 +113,7 @@ fn resolve_tables(
 
 /// The table names of a statement that have wildcards, and are not the name of a table.
 pub(crate) fn patterns(statement: &mut Statement, tables: &[String]) -> Vec<String> {
-    let Some(sql) = inner(statement) else { return Vec::new() };
+    let Some(sql) = syntax_tree(statement) else { return Vec::new() };
     let mut declared = DeclaredNames::default();
     let _ = sql.visit(&mut declared);
     let mut patterns = Vec::new();
@@ -134,7 +134,7 @@ pub(crate) fn patterns(statement: &mut Statement, tables: &[String]) -> Vec<Stri
 
 /// The tables that a statement may read. `None` if it may need all, for a listing or a pattern.
 pub(crate) fn mentioned(statement: &mut Statement, tables: &[String]) -> Option<Vec<String>> {
-    let sql = inner(statement).filter(|sql| matches!(sql, SqlStatement::Query(_)))?;
+    let sql = syntax_tree(statement).filter(|sql| matches!(sql, SqlStatement::Query(_)))?;
     let mut mentioned = Vec::new();
     let visited = visit_relations_mut(sql, |name| {
         let parts = idents(name);
@@ -155,10 +155,10 @@ pub(crate) fn mentioned(statement: &mut Statement, tables: &[String]) -> Option<
 
 /// The syntax tree within DataFusion's statement, also below `EXPLAIN`. `None` for the statements
 /// that only DataFusion has.
-pub(crate) fn inner(statement: &mut Statement) -> Option<&mut SqlStatement> {
+pub(crate) fn syntax_tree(statement: &mut Statement) -> Option<&mut SqlStatement> {
     match statement {
         Statement::Statement(sql) => Some(sql),
-        Statement::Explain(explain) => inner(&mut explain.statement),
+        Statement::Explain(explain) => syntax_tree(&mut explain.statement),
         _ => None,
     }
 }

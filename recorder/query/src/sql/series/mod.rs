@@ -49,7 +49,7 @@ pub(crate) use neighbours::Neighbours;
 use neighbours::RangeSide;
 pub(crate) use option_names::{MAX_GAP, ROLLOVER, SERIES};
 pub(crate) use reading::rows_with_value;
-pub(crate) use rewrite::fill;
+pub(crate) use rewrite::expand_aggregates;
 pub(crate) use sweep::OperatorPlanner;
 use tidewire_trace::counter;
 pub(crate) use totals::{
@@ -58,7 +58,7 @@ pub(crate) use totals::{
 use window::SeriesWindow;
 
 /// The functions that need OVER.
-pub(crate) const OVER: [&str; 2] = ["moving_average", "ewma"];
+pub(crate) const WINDOW_FUNCTIONS: [&str; 2] = ["moving_average", "ewma"];
 
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for function in SeriesWindow::all() {
@@ -87,7 +87,8 @@ impl ExprPlanner for PassWindowTime {
         }
 
         let Some(order) = call.order_by.first() else {
-            // `fill` later adds the order, and puts the time bucket in place of this NULL.
+            // `expand_aggregates` later adds the order, and puts the time bucket in place of this
+            // NULL.
             if FILL_FUNCTIONS.contains(&&*name)
                 && call.partition_by.is_empty()
                 && call.args.len() == 1

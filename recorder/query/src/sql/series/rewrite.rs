@@ -14,7 +14,10 @@ use super::last_before::LastBefore;
 use super::totals::{self, PlanContext};
 
 /// Rewrites the aggregates of a plan that fill gaps, or look beyond the borders of their buckets.
-pub(crate) fn fill(plan: LogicalPlan, context: &PlanContext<'_>) -> Result<LogicalPlan> {
+pub(crate) fn expand_aggregates(
+    plan: LogicalPlan,
+    context: &PlanContext<'_>,
+) -> Result<LogicalPlan> {
     let mut rewriter = SeriesRewriter { context, filled_keys: None, has_rewritten: false };
     Ok(plan.transform_up_with_subqueries(|node| rewriter.rewrite_node(node))?.data)
 }

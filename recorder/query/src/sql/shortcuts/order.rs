@@ -16,7 +16,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, Partitioning};
 
 use super::pipeline::{Expr, Pipeline, replace_scan};
-use crate::source::{Partition, Role};
+use crate::source::{ColumnRole, Partition};
 use crate::sql::top_k::TopK;
 use crate::sql::workarounds::types::CANONICAL_FLOAT;
 
@@ -40,7 +40,8 @@ pub(super) fn top_k(sort: &SortExec) -> Option<Arc<dyn ExecutionPlan>> {
         return None;
     }
 
-    let is_time = input.scan.table.role_at(input.scan.request.projection[column]) == Role::Time;
+    let is_time =
+        input.scan.table.role_at(input.scan.request.projection[column]) == ColumnRole::Time;
     let top_k = TopK { column, is_time, options: first.options, rows: sort.fetch()? as u64 };
     let input = replace_scan(sort.input(), Arc::new(input.scan.with_top_k(top_k)))?;
     let sort = SortExec::new(sort.expr().clone(), input)
@@ -122,7 +123,7 @@ fn sorted_series(input: &Pipeline<'_>, tags: &[PhysicalSortExpr]) -> Option<Vec<
         return (unsorted.len() <= 1).then(|| unsorted.to_vec());
     }
 
-    let columns = tags.iter().map(|tag| input.column_with(Role::Tag, &tag.expr));
+    let columns = tags.iter().map(|tag| input.column_with(ColumnRole::Tag, &tag.expr));
     let columns: Vec<usize> = columns.collect::<Option<_>>()?;
     let keys = columns.iter().zip(tags).map(|(column, tag)| SortColumn {
         values: scan.tag(*column, unsorted),
@@ -145,7 +146,8 @@ fn split_by_hash(
     count: usize,
 ) -> Option<Vec<Vec<u32>>> {
     // DataFusion's partitioner gets one row for each series: its tags, then its number.
-    let tag = |key: &Expr| Some(input.scan.scan.tag(input.column_with(Role::Tag, key)?, series));
+    let tag =
+        |key: &Expr| Some(input.scan.scan.tag(input.column_with(ColumnRole::Tag, key)?, series));
     let mut columns: Vec<ArrayRef> = keys.iter().map(tag).collect::<Option<_>>()?;
     columns.push(Arc::new(UInt32Array::from(series.to_vec())));
     let columns =

@@ -23,7 +23,7 @@ use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::unnest::UnnestExec;
 use datafusion::physical_plan::{ExecutionPlan, Partitioning};
 
-use crate::source::Role;
+use crate::source::ColumnRole;
 use crate::sql::ScanExec;
 
 pub(super) type Expr = Arc<dyn PhysicalExpr>;
@@ -194,7 +194,7 @@ impl<'p> Pipeline<'p> {
     }
 
     /// Whether each column of a resolved expression has one of these roles.
-    pub fn depends_only_on(&self, expr: &Expr, roles: &[Role]) -> bool {
+    pub fn depends_only_on(&self, expr: &Expr, roles: &[ColumnRole]) -> bool {
         collect_columns(expr).iter().all(|column| {
             self.table_column(column)
                 .is_some_and(|position| roles.contains(&self.scan.table.role_at(position)))
@@ -202,17 +202,17 @@ impl<'p> Pipeline<'p> {
     }
 
     /// The column of the table that a resolved expression is, if it has this role.
-    pub fn column_with(&self, role: Role, expr: &Expr) -> Option<usize> {
+    pub fn column_with(&self, role: ColumnRole, expr: &Expr) -> Option<usize> {
         let column = self.table_column(expr.downcast_ref::<Column>()?)?;
         (self.scan.table.role_at(column) == role).then_some(column)
     }
 
     pub fn is_arrival(&self, expr: &Expr) -> bool {
-        self.column_with(Role::Arrival, expr).is_some()
+        self.column_with(ColumnRole::Arrival, expr).is_some()
     }
 
     pub fn is_time(&self, expr: &Expr) -> bool {
-        self.column_with(Role::Time, expr).is_some()
+        self.column_with(ColumnRole::Time, expr).is_some()
     }
 }
 

@@ -32,7 +32,7 @@ use tokio::sync::mpsc::Sender;
 
 use super::ends::{EndSearch, EndSink, SeriesCounts, SeriesEnd};
 use super::pipeline::{Expr, Pipeline, passing_rows, replace_scan};
-use crate::source::{BatchSink, BlockSummary, Partition, Role, Run, WantedEnds};
+use crate::source::{BatchSink, BlockSummary, ColumnRole, Partition, SeriesRun, WantedEnds};
 use crate::sql::ScanExec;
 
 /// The same filter over a scan that reads only one end of each series, if the filter limits a rank
@@ -115,10 +115,10 @@ impl SeriesEndsExec {
         let keys = function.partition_by().iter().map(|key| input.resolve(key));
         let keys: Vec<Expr> = keys.collect::<Option<_>>()?;
 
-        let is_by_instance = !keys.iter().all(|key| input.depends_only_on(key, &[Role::Tag]));
+        let is_by_instance = !keys.iter().all(|key| input.depends_only_on(key, &[ColumnRole::Tag]));
         let mut keys_and_filter = keys.iter().chain(&input.filter);
-        let keeps_whole_instances =
-            keys_and_filter.all(|expr| input.depends_only_on(expr, &[Role::Tag, Role::Key]));
+        let keeps_whole_instances = keys_and_filter
+            .all(|expr| input.depends_only_on(expr, &[ColumnRole::Tag, ColumnRole::Key]));
         let applies = is_rank(&**function)
             && input.scan.sharded().is_none()
             && input.is_time(&input.resolve(&order.expr)?)
@@ -229,11 +229,11 @@ impl BatchSink for CountingSink<'_> {
         is_by_instance.then_some(wanted)
     }
 
-    fn send(&mut self, batch: RecordBatch, runs: &[Run], _: &[ArrayRef]) -> Result<bool> {
+    fn send(&mut self, batch: RecordBatch, runs: &[SeriesRun], _: &[ArrayRef]) -> Result<bool> {
         let batch = self.plan.input.packed(batch)?;
         let filter = self.plan.filter.as_ref();
         let passes = filter.map(|filter| passing_rows(filter, &batch)).transpose()?;
-        for (run, rows) in Run::with_rows(runs) {
+        for (run, rows) in SeriesRun::with_rows(runs) {
             let count = match &passes {
                 Some(passes) => passes.slice(rows.start, rows.len()).count_set_bits(),
                 None => rows.len(),

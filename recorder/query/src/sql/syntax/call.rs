@@ -13,7 +13,7 @@ use datafusion::sql::sqlparser::ast::{
     FunctionArgumentList, FunctionArguments, NullTreatment, ObjectName, ObjectNamePart,
 };
 
-use super::findings::Findings;
+use super::findings::SyntaxFindings;
 use super::nodes::folded;
 use super::query::check_sort_keys;
 use super::refusal::{Checked, LEAVE_OUT, external, refuse, refuse_if};
@@ -47,7 +47,11 @@ struct CallModifiers {
     nulls: Option<NullTreatment>,
 }
 
-pub(super) fn check(call: &Function, state: &SessionState, findings: &mut Findings) -> Checked {
+pub(super) fn check(
+    call: &Function,
+    state: &SessionState,
+    findings: &mut SyntaxFindings,
+) -> Checked {
     let Function {
         name,
         uses_odbc_syntax: _,
@@ -107,7 +111,7 @@ fn check_argument(
     argument: &FunctionArg,
     name: &str,
     modifiers: &CallModifiers,
-    findings: &mut Findings,
+    findings: &mut SyntaxFindings,
 ) -> Checked {
     let value = match argument {
         // The planner matches the names with the function's parameters, or refuses them.

@@ -9,7 +9,7 @@ use datafusion::logical_expr::LogicalPlan;
 use super::{marks, subquery_order};
 
 #[derive(Default)]
-pub(crate) struct Findings {
+pub(crate) struct SyntaxFindings {
     /// The columns of `* REPLACE (… AS column)`. The planner skips one that does not exist.
     pub(super) replaced_columns: Vec<String>,
     /// The statement has `count(table.*)`, which is refused together with an outer join.
@@ -17,7 +17,7 @@ pub(crate) struct Findings {
     pub(super) has_outer_join: bool,
 }
 
-impl Findings {
+impl SyntaxFindings {
     /// Finishes the translations that need to know the columns.
     pub fn complete(&self, plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
         // The plan of `DESCRIBE SELECT …` has only the result's columns.

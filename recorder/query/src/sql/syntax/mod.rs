@@ -44,7 +44,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use crate::error::QueryError;
 use crate::sql::names;
-use findings::Findings;
+use findings::SyntaxFindings;
 pub(super) use refusal::external;
 use refusal::{Checked, refuse_if};
 pub(crate) use statement::check as check_statement;
@@ -68,18 +68,18 @@ pub(super) fn register(state: &mut SessionState) -> datafusion::error::Result<()
 }
 
 /// Checks and translates a statement for the planner. Its plan must then go through
-/// [`Findings::complete`].
-pub(crate) fn prepare(statement: &mut Statement, state: &SessionState) -> Checked<Findings> {
+/// [`SyntaxFindings::complete`].
+pub(crate) fn prepare(statement: &mut Statement, state: &SessionState) -> Checked<SyntaxFindings> {
     let mut checker = SyntaxChecker {
         state,
-        findings: Findings::default(),
+        findings: SyntaxFindings::default(),
         windows: Vec::new(),
         open_queries: 0,
         open_window_calls: 0,
         has_common_tables: false,
         nodes: 0,
     };
-    if let Some(statement) = names::inner(statement)
+    if let Some(statement) = names::syntax_tree(statement)
         && let ControlFlow::Break(error) = statement.visit(&mut checker)
     {
         return Err(*error);
@@ -99,7 +99,7 @@ pub(crate) fn prepare(statement: &mut Statement, state: &SessionState) -> Checke
 /// the visitor is within it.
 struct SyntaxChecker<'a> {
     state: &'a SessionState,
-    findings: Findings,
+    findings: SyntaxFindings,
     /// The `WINDOW` clause of each open query and `SELECT`.
     windows: Vec<NamedWindows>,
     open_queries: usize,

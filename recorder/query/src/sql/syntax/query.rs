@@ -10,14 +10,18 @@ use datafusion::sql::sqlparser::ast::{
     SetOperator, SetQuantifier, TableAlias, UnaryOperator, Value, Values, With,
 };
 
-use super::findings::Findings;
+use super::findings::SyntaxFindings;
 use super::nodes::{literal, number, take};
 use super::refusal::{Checked, LEAVE_OUT, refuse, refuse_if};
 use super::select_list::SelectList;
 use super::{marks, select, table};
 use crate::error::QueryError;
 
-pub(super) fn check(query: &mut Query, is_outermost: bool, findings: &mut Findings) -> Checked {
+pub(super) fn check(
+    query: &mut Query,
+    is_outermost: bool,
+    findings: &mut SyntaxFindings,
+) -> Checked {
     let Query {
         with,
         body,
@@ -221,7 +225,7 @@ fn fetch_to_limit(fetch: Fetch, clause: &mut Option<LimitClause>) -> Checked {
     Ok(())
 }
 
-fn check_pipe(operator: &mut PipeOperator, findings: &mut Findings) -> Checked {
+fn check_pipe(operator: &mut PipeOperator, findings: &mut SyntaxFindings) -> Checked {
     let use_select = "write |> SELECT with the columns that you need";
     match operator {
         PipeOperator::Limit { expr: _, offset: _ }

@@ -8,14 +8,14 @@ use datafusion::sql::sqlparser::ast::{
     SelectFlavor, SelectItem, SelectItemQualifiedWildcardKind, WildcardAdditionalOptions,
 };
 
-use super::findings::Findings;
+use super::findings::SyntaxFindings;
 use super::nodes::{binary, take};
 use super::refusal::{Checked, LEAVE_OUT, refuse, refuse_if};
 use super::select_list::SelectList;
 use super::{table, types};
 use crate::error::QueryError;
 
-pub(super) fn check(select: &mut Select, findings: &mut Findings) -> Checked {
+pub(super) fn check(select: &mut Select, findings: &mut SyntaxFindings) -> Checked {
     let Select {
         select_token: _,
         // Hints are comments, and may be ignored.
@@ -85,7 +85,7 @@ pub(super) fn check(select: &mut Select, findings: &mut Findings) -> Checked {
     check_group_by(group_by, &mut columns)
 }
 
-pub(super) fn check_item(item: &mut SelectItem, findings: &mut Findings) -> Checked {
+pub(super) fn check_item(item: &mut SelectItem, findings: &mut SyntaxFindings) -> Checked {
     match item {
         SelectItem::UnnamedExpr(expr) => {
             if let Some(alias) = types::truncated_column(expr) {
@@ -107,7 +107,7 @@ pub(super) fn check_item(item: &mut SelectItem, findings: &mut Findings) -> Chec
     }
 }
 
-fn check_wildcard(options: &WildcardAdditionalOptions, findings: &mut Findings) -> Checked {
+fn check_wildcard(options: &WildcardAdditionalOptions, findings: &mut SyntaxFindings) -> Checked {
     let WildcardAdditionalOptions {
         wildcard_token: _,
         opt_ilike,

@@ -8,7 +8,7 @@ use datafusion::sql::sqlparser::ast::{
     TableAliasColumnDef, TableFactor, TableFunctionArgs, TableWithJoins,
 };
 
-use super::findings::Findings;
+use super::findings::SyntaxFindings;
 use super::refusal::{Checked, LEAVE_OUT, refuse, refuse_if};
 
 pub(super) const UNNEST_REMEDY: &str = "write FROM t, unnest(list) AS element";
@@ -17,7 +17,7 @@ pub(super) const PIVOT_REMEDY: &str =
 pub(super) const UNPIVOT_REMEDY: &str = "write a SELECT for each column, joined by UNION ALL";
 const NUMBERING_REMEDY: &str = "select unnest(list) beside unnest(generate_series(1, array_length(list))) to number the elements";
 
-pub(super) fn check(factor: &mut TableFactor, findings: &mut Findings) -> Checked {
+pub(super) fn check(factor: &mut TableFactor, findings: &mut SyntaxFindings) -> Checked {
     let alias = match factor {
         TableFactor::Table {
             name: _,
@@ -109,12 +109,12 @@ fn check_arguments(arguments: &[FunctionArg]) -> Checked {
     )
 }
 
-pub(super) fn check_joins(tables: &mut TableWithJoins, findings: &mut Findings) -> Checked {
+pub(super) fn check_joins(tables: &mut TableWithJoins, findings: &mut SyntaxFindings) -> Checked {
     let TableWithJoins { relation: _, joins } = tables;
     joins.iter_mut().try_for_each(|join| check_join(join, findings))
 }
 
-pub(super) fn check_join(join: &mut Join, findings: &mut Findings) -> Checked {
+pub(super) fn check_join(join: &mut Join, findings: &mut SyntaxFindings) -> Checked {
     // GLOBAL asks to join with the rows of all shards, as each join does.
     let Join { relation: _, global: _, join_operator } = join;
     match join_operator {

@@ -36,7 +36,7 @@ pub(crate) fn choose_bundles(
         return None;
     }
     let mut statement = statement.clone();
-    let ast::Statement::Query(query) = names::inner(&mut statement)? else { return None };
+    let ast::Statement::Query(query) = names::syntax_tree(&mut statement)? else { return None };
     let with_aliases = ColumnUsage::of(query)?;
     let aliases = Aliases::take(query, &with_aliases);
     // Removing the aliases has changed how often each name is mentioned.

@@ -16,7 +16,7 @@ use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
 
-use crate::source::Role;
+use crate::source::ColumnRole;
 use crate::source::lists::list_type;
 use crate::sql::syntax::nodes::literal;
 
@@ -27,10 +27,12 @@ pub const MIN_MEMBERS: usize = 2;
 
 /// Whether a column may go into a bundle. Later steps of planning look for times, tags and lists,
 /// even if the statement does not name them.
-pub fn can_be_member(field: &Field, role: Role) -> bool {
+pub fn can_be_member(field: &Field, role: ColumnRole) -> bool {
     // A name with these characters may not come back from the statement's text as it is.
     let is_plain_name = !field.name().contains(['"', '\\']);
-    matches!(role, Role::Field | Role::Derived) && list_type(field).is_none() && is_plain_name
+    matches!(role, ColumnRole::Field | ColumnRole::Derived)
+        && list_type(field).is_none()
+        && is_plain_name
 }
 
 /// How a query may refer to columns.

@@ -43,7 +43,7 @@ pub(super) async fn plan_statement(
     state: &mut SessionState,
     mut statement: Statement,
 ) -> Result<LogicalPlan> {
-    let Some(sql) = names::inner(&mut statement).filter(|sql| has_nameless_parts(sql)) else {
+    let Some(sql) = names::syntax_tree(&mut statement).filter(|sql| has_nameless_parts(sql)) else {
         return statement_to_plan(state, statement).await;
     };
 
@@ -56,7 +56,7 @@ pub(super) async fn plan_statement(
         return usual;
     }
 
-    if let Some(sql) = names::inner(&mut statement) {
+    if let Some(sql) = names::syntax_tree(&mut statement) {
         name_parts(sql);
     }
     let signature = Signature::any(2, Volatility::Immutable);

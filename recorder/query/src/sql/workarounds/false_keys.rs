@@ -34,7 +34,7 @@ pub(super) async fn plan_statement(
     state: &mut SessionState,
     mut statement: Statement,
 ) -> Result<LogicalPlan> {
-    if !names::inner(&mut statement).is_some_and(|sql| has_grouped_subquery(sql)) {
+    if !names::syntax_tree(&mut statement).is_some_and(|sql| has_grouped_subquery(sql)) {
         return cast_names::plan_statement(state, statement).await;
     }
 

@@ -1,5 +1,5 @@
-//! Replaces the accumulators of the statistics of one variable ([`Spread`]: variances and
-//! deviations) and of two ([`Relation`]: covariances and `regr_*`).
+//! Replaces the accumulators of the statistics of one variable ([`SpreadStatistic`]: variances and
+//! deviations) and of two ([`BivariateStatistic`]: covariances and `regr_*`).
 //!
 //! DataFusion's accumulators round the mean whenever they merge states, so that equal values get a
 //! deviation. Those of two variables also ignore DISTINCT, which is refused here.
@@ -21,23 +21,24 @@ use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 
 use super::corrected::{AggregateCorrection, corrected};
 use crate::sql::aggregates::{
-    CoMoments, Moments, Relation, Spread, Summarise, Summary, counted_rows, floats,
+    BivariateStatistic, CoMoments, Moments, SpreadStatistic, Summarise, Summary, counted_rows,
+    floats,
 };
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    for (name, spread) in Spread::ALL {
+    for (name, spread) in SpreadStatistic::ALL {
         registry.register_udaf(corrected(registry.udaf(name)?, spread))?;
     }
-    for (name, relation) in Relation::ALL {
+    for (name, relation) in BivariateStatistic::ALL {
         // `corr` has another state, and is corrected in the module `correlation`.
-        if relation != Relation::Correlation {
+        if relation != BivariateStatistic::Correlation {
             registry.register_udaf(corrected(registry.udaf(name)?, relation))?;
         }
     }
     Ok(())
 }
 
-impl AggregateCorrection for Spread {
+impl AggregateCorrection for SpreadStatistic {
     fn accumulator(&self, args: &AccumulatorArgs<'_>) -> Result<Option<Box<dyn Accumulator>>> {
         Ok((!args.is_distinct).then(|| Box::new(MomentsAccumulator::new(*self, 1)) as _))
     }
@@ -47,7 +48,7 @@ impl AggregateCorrection for Spread {
     }
 }
 
-impl AggregateCorrection for Relation {
+impl AggregateCorrection for BivariateStatistic {
     fn accumulator(&self, args: &AccumulatorArgs<'_>) -> Result<Option<Box<dyn Accumulator>>> {
         if args.is_distinct {
             return plan_err!(
@@ -78,7 +79,7 @@ trait Statistic: Summarise {
 /// Selects one float of a summary, so that the same list serves to read and to write a state.
 type FloatAccessor<S> = fn(&mut S) -> &mut f64;
 
-impl Statistic for Spread {
+impl Statistic for SpreadStatistic {
     fn of_rows(args: &[Float64Array], rows: Range<usize>) -> Moments {
         Moments::of_all(&args[0].values()[rows])
     }
@@ -96,7 +97,7 @@ impl Statistic for Spread {
     }
 }
 
-impl Statistic for Relation {
+impl Statistic for BivariateStatistic {
     fn of_rows(args: &[Float64Array], rows: Range<usize>) -> CoMoments {
         // In SQL, `y` is the first argument.
         CoMoments::of_all(&args[1].values()[rows.clone()], &args[0].values()[rows])
@@ -107,7 +108,7 @@ impl Statistic for Relation {
     }
 
     fn with_count(count: f64) -> CoMoments {
-        let moments = Spread::with_count(count);
+        let moments = SpreadStatistic::with_count(count);
         CoMoments { x: moments, y: moments, products: 0.0 }
     }
 

@@ -36,7 +36,7 @@ pub(crate) async fn plan_statement(
 fn with_numbered_repetitions(statement: &Statement) -> Option<Statement> {
     let mut numbered = statement.clone();
     let mut namer = RepetitionNamer { has_named: false };
-    let _ = names::inner(&mut numbered)?.visit(&mut namer);
+    let _ = names::syntax_tree(&mut numbered)?.visit(&mut namer);
     namer.has_named.then_some(numbered)
 }
 

@@ -8,7 +8,7 @@ use std::borrow::{Borrow, Cow};
 
 use tidewire_store::Leaf;
 
-use super::{Selection, TopicBatchBuilder};
+use super::{SampleSelection, TopicBatchBuilder};
 use crate::source::topic::schema::{TopicColumn, TopicSchema};
 
 impl TopicBatchBuilder {
@@ -53,7 +53,7 @@ impl TopicBatchBuilder {
         point: &str,
         times: &[i64],
         leaves: &[impl Borrow<Leaf>],
-        selection: &Selection<'_>,
+        selection: &SampleSelection<'_>,
     ) {
         let member_count =
             self.layout.decoder.as_ref().map_or(0, |decoder| decoder.columns().len());

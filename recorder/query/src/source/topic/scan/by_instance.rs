@@ -12,8 +12,8 @@ use datafusion::error::Result;
 use tidewire_store::{Chunk, InstanceReader, Leaf, PageLeaves};
 
 use super::reader::{InstanceRead, LeafNames, TopicPartitionReader};
-use crate::source::Run;
-use crate::source::topic::batch::{Selection, mean_payload_bytes};
+use crate::source::SeriesRun;
+use crate::source::topic::batch::{SampleSelection, mean_payload_bytes};
 
 /// The rows of a page that are in the scan's time range.
 struct PageRuns {
@@ -68,10 +68,10 @@ impl PageRuns {
         Some(Self { leaves: Some(leaves), picked: Some(picked), runs })
     }
 
-    fn selection(&self) -> Selection<'_> {
+    fn selection(&self) -> SampleSelection<'_> {
         match &self.picked {
-            Some(rows) => Selection::Rows(rows),
-            None => Selection::Range(0..self.runs.last().map_or(0, |run| run.end)),
+            Some(rows) => SampleSelection::Rows(rows),
+            None => SampleSelection::Range(0..self.runs.last().map_or(0, |run| run.end)),
         }
     }
 }
@@ -218,12 +218,12 @@ impl TopicPartitionReader<'_> {
             for InstanceRun { instance, end } in &page.runs[first_run..] {
                 let end = portion.len().min(end - appended);
                 instances.push(*instance);
-                Run::close(&mut self.runs, self.series, batch_start + end);
+                SeriesRun::close(&mut self.runs, self.series, batch_start + end);
                 if end == portion.len() {
                     break;
                 }
             }
-            self.run_keys.fill(chunk.point(), &[], keys, &Selection::Rows(&instances));
+            self.run_keys.fill(chunk.point(), &[], keys, &SampleSelection::Rows(&instances));
 
             appended += portion.len();
             if !self.account_for(portion.len(), portion.len() * mean_payload_bytes(chunk))? {

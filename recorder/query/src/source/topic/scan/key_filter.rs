@@ -19,7 +19,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::utils::{Guarantee, LiteralGuarantee};
 use tidewire_store::{InstanceIndex, Leaf};
 
-use crate::source::topic::batch::{Selection, TopicBatchBuilder};
+use crate::source::topic::batch::{SampleSelection, TopicBatchBuilder};
 use crate::source::topic::schema::TopicSchema;
 
 /// Searching for more values takes longer than evaluating the filter for every instance.
@@ -120,7 +120,7 @@ impl<'a> KeyMatcher<'a> {
         let leaves = index.key_leaves(&self.leaf_names)?;
 
         // The builder has only key columns, so it needs neither a point nor times.
-        self.builder.fill("", &[], &leaves, &Selection::Rows(candidates));
+        self.builder.fill("", &[], &leaves, &SampleSelection::Rows(candidates));
         let keys = self.builder.finish().ok()?;
         let passes =
             self.filter.predicate.evaluate(&keys).ok()?.into_array(keys.num_rows()).ok()?;

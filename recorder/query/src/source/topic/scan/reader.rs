@@ -19,13 +19,13 @@ use tidewire_store::{Chunk, Chunks, SharedLeaves, StoreError};
 
 use super::select::RowSelector;
 use crate::source::topic::batch::{
-    MAX_BATCH_BYTES, Selection, TopicBatchBuilder, mean_payload_bytes,
+    MAX_BATCH_BYTES, SampleSelection, TopicBatchBuilder, mean_payload_bytes,
 };
 use crate::source::topic::context::TopicContext;
 use crate::source::topic::earlier_types::{EarlierType, EarlierTypes};
 use crate::source::topic::instances::{GroupedRows, group_numbers};
 use crate::source::topic::summary::ChunkSummarizer;
-use crate::source::{BatchSink, Run};
+use crate::source::{BatchSink, SeriesRun};
 
 pub(super) fn external(error: StoreError) -> DataFusionError {
     DataFusionError::External(Box::new(error))
@@ -62,7 +62,7 @@ pub(super) struct TopicPartitionReader<'a> {
     pub run_keys: TopicBatchBuilder,
     /// The number of the current chunk's collection point.
     pub series: u32,
-    pub runs: Vec<Run>,
+    pub runs: Vec<SeriesRun>,
     pub sink: &'a mut dyn BatchSink,
 }
 
@@ -222,7 +222,7 @@ impl<'a> TopicPartitionReader<'a> {
     }
 
     fn close_run(&mut self) {
-        Run::close(&mut self.runs, self.series, self.batch.rows());
+        SeriesRun::close(&mut self.runs, self.series, self.batch.rows());
     }
 
     /// Appends the data samples. If the sink wants runs by key, each sample is a run of its own.
@@ -257,8 +257,8 @@ impl<'a> TopicPartitionReader<'a> {
             GroupedRows::new(&group_numbers(keys, leaves.times.len()), leaves.rows.clone())
         });
         let runs = match &by_key {
-            Some(grouped) => grouped.iter().map(Selection::Rows).collect(),
-            None => vec![Selection::Range(leaves.rows.clone())],
+            Some(grouped) => grouped.iter().map(SampleSelection::Rows).collect(),
+            None => vec![SampleSelection::Range(leaves.rows.clone())],
         };
 
         for mut rows in runs {

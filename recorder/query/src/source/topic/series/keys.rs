@@ -10,7 +10,7 @@ use tidewire_idl::{KeyHash, Sample};
 use tidewire_store::{Leaf, TopicMeta};
 
 use crate::output::cell;
-use crate::source::topic::batch::{Selection, TopicBatchBuilder};
+use crate::source::topic::batch::{SampleSelection, TopicBatchBuilder};
 use crate::source::topic::context::TopicContext;
 use crate::source::topic::earlier_types::EarlierTypes;
 use crate::source::topic::instances::{group_numbers, write_key};
@@ -87,7 +87,7 @@ impl<'t> KeyDecoder<'t> {
         if let Some(series) = self.by_value.get(&key) {
             return *series;
         }
-        self.builder.fill(point, times, keys, &Selection::Rows(&[row as u32]));
+        self.builder.fill(point, times, keys, &SampleSelection::Rows(&[row as u32]));
         let series = self.take_tags().and_then(resolve);
         self.by_value.insert(key, series);
         series

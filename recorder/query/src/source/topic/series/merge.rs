@@ -24,7 +24,7 @@ use super::prefetch::PrefetchedRows;
 use super::summaries::summaries;
 use crate::source::table::IsInOneWindow;
 use crate::source::topic::batch::{
-    MAX_BATCH_BYTES, Selection, TopicBatchBuilder, mean_payload_bytes,
+    MAX_BATCH_BYTES, SampleSelection, TopicBatchBuilder, mean_payload_bytes,
 };
 use crate::source::topic::earlier_types::EarlierTypes;
 
@@ -289,12 +289,18 @@ impl<'a> MergePass<'a> {
             // All rows that wait precede these, so they are settled.
             self.append_settled(&std::mem::take(waiting), take)?;
             if decoded.slots.is_none() && times[bulk.clone()].is_sorted_by(|a, b| a < b) {
-                let rows = Selection::Range(bulk.clone());
+                let rows = SampleSelection::Range(bulk.clone());
                 self.append_leaves(EMITTED_SLOT, block, &decoded.leaves, rows, take)?;
             } else {
                 let by_slot = decoded.split_by_slot(self.buffers.len(), bulk.clone());
                 for (slot, rows) in by_slot.iter().enumerate() {
-                    self.append_leaves(slot, block, &decoded.leaves, Selection::Rows(rows), take)?;
+                    self.append_leaves(
+                        slot,
+                        block,
+                        &decoded.leaves,
+                        SampleSelection::Rows(rows),
+                        take,
+                    )?;
                 }
             }
         }
@@ -414,7 +420,7 @@ impl<'a> MergePass<'a> {
             let row = duplicates[duplicates.len() - 1];
             match &row.content {
                 RowContent::Leaves(leaves, index) => {
-                    let selection = Selection::Rows(&[*index]);
+                    let selection = SampleSelection::Rows(&[*index]);
                     self.append_leaves(row.slot, row.block, leaves, selection, take)?;
                 }
                 RowContent::Sample(sample) if self.takes_rows(row.slot) => {
@@ -439,7 +445,7 @@ impl<'a> MergePass<'a> {
         slot: usize,
         block: usize,
         leaves: &Leaves,
-        mut rows: Selection<'_>,
+        mut rows: SampleSelection<'_>,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
         let point = self.blocks[block].point().clone();

@@ -13,7 +13,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Accumulator;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 
-use super::evaluator::{Chunk, FrameFunction, entering};
+use super::evaluator::{ArgumentChunk, FrameFunction, entering};
 use crate::sql::limits::Cancellation;
 
 pub(super) struct Accumulated {
@@ -28,7 +28,7 @@ pub(super) struct Accumulated {
     /// The result for these rows. All batches of a partition may have the same frame.
     result: Option<ScalarValue>,
     /// The chunks that may be read again, with their bytes.
-    chunks: VecDeque<(Chunk, usize)>,
+    chunks: VecDeque<(ArgumentChunk, usize)>,
 }
 
 impl Accumulated {
@@ -86,7 +86,7 @@ impl Accumulated {
 }
 
 impl FrameFunction for Accumulated {
-    fn load(&mut self, chunk: Chunk) -> Result<()> {
+    fn load(&mut self, chunk: ArgumentChunk) -> Result<()> {
         let first_needed = if self.is_growing { self.frame.end } else { self.frame.start };
         while self.chunks.front().is_some_and(|(old, _)| old.rows().end <= first_needed) {
             self.chunks.pop_front();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use datafusion::arrow::array::{ArrayRef, Int64Array};
 use datafusion::common::Result;
 
-use super::evaluator::{Chunk, FrameFunction, entering};
+use super::evaluator::{ArgumentChunk, FrameFunction, entering};
 use super::values::ChunkKeys;
 use crate::sql::aggregates::{Key, counted_rows, keys};
 
@@ -25,7 +25,7 @@ pub(super) struct DistinctCount {
 }
 
 impl FrameFunction for DistinctCount {
-    fn load(&mut self, chunk: Chunk) -> Result<()> {
+    fn load(&mut self, chunk: ArgumentChunk) -> Result<()> {
         let counted = counted_rows(&chunk.args, chunk.filter.as_ref());
         self.keys.load(chunk.first_row, keys(&chunk.args[0])?, counted);
         Ok(())

@@ -17,14 +17,14 @@ use super::WindowCall;
 use crate::sql::limits::Cancellation;
 
 /// The arguments of consecutive rows.
-pub(super) struct Chunk {
+pub(super) struct ArgumentChunk {
     pub first_row: usize,
     pub args: Vec<ArrayRef>,
     /// The condition of `FILTER` for each row.
     pub filter: Option<BooleanArray>,
 }
 
-impl Chunk {
+impl ArgumentChunk {
     pub fn rows(&self) -> Range<usize> {
         self.first_row..self.first_row + self.args[0].len()
     }
@@ -34,7 +34,7 @@ impl Chunk {
 /// last chunk enter it.
 pub(super) trait FrameFunction: Send {
     /// Takes the next chunk. The frame has already moved to the end of the one before.
-    fn load(&mut self, chunk: Chunk) -> Result<()>;
+    fn load(&mut self, chunk: ArgumentChunk) -> Result<()>;
 
     /// Moves to a frame whose result is not needed.
     fn move_to(&mut self, frame: &Range<usize>) -> Result<()>;
@@ -102,7 +102,7 @@ impl FrameEvaluator {
         };
         let filter = if self.has_filter { args.pop() } else { None };
         let filter = filter.map(|filter| filter.as_boolean().clone());
-        let chunk = Chunk { first_row: self.loaded_rows, args, filter };
+        let chunk = ArgumentChunk { first_row: self.loaded_rows, args, filter };
         self.loaded_rows = chunk.rows().end;
         self.function.load(chunk)
     }

@@ -32,11 +32,12 @@ use distinct::DistinctCount;
 pub(super) use evaluator::FrameEvaluator;
 use evaluator::FrameFunction;
 use ranked::Ranked;
-use selected::{Selected, Selection};
+use selected::{FrameSelection, Selected};
 use summarised::Summarised;
 
 use crate::sql::aggregates::{
-    Count, FloatTotal, IntegerTotal, Quantile, Relation, Spread, Summarise, fraction,
+    BivariateStatistic, Count, FloatTotal, IntegerTotal, Quantile, SpreadStatistic, Summarise,
+    fraction,
 };
 
 /// What a function computes, as far as that decides on its implementation.
@@ -47,9 +48,9 @@ pub(super) enum FunctionKind {
         is_mean: bool,
     },
     /// A statistic of one variable, such as `stddev`.
-    Spread(Spread),
+    Spread(SpreadStatistic),
     /// A statistic of two variables, such as `corr`.
-    Relation(Relation),
+    Relation(BivariateStatistic),
     Extreme {
         is_max: bool,
     },
@@ -76,8 +77,9 @@ pub(super) enum FunctionKind {
 impl FunctionKind {
     /// The SQL functions that are not [`Self::Other`].
     pub fn all() -> impl Iterator<Item = (&'static str, Self)> {
-        let spreads = Spread::ALL.map(|(name, statistic)| (name, Self::Spread(statistic)));
-        let relations = Relation::ALL.map(|(name, statistic)| (name, Self::Relation(statistic)));
+        let spreads = SpreadStatistic::ALL.map(|(name, statistic)| (name, Self::Spread(statistic)));
+        let relations =
+            BivariateStatistic::ALL.map(|(name, statistic)| (name, Self::Relation(statistic)));
         let time_series =
             ["rate", "derivative", "integral", "increase", "time_weighted_avg", "time_in_state"];
         let others = [
@@ -135,7 +137,8 @@ impl WindowCall<'_> {
         let may_rank = |is_approximate: bool| !(is_approximate && is_growing) && self.can_rank();
         Ok(match self.kind {
             FunctionKind::Extreme { is_max } | FunctionKind::ArgExtreme { is_max } => {
-                let selection = if is_max { Selection::Greatest } else { Selection::Least };
+                let selection =
+                    if is_max { FrameSelection::Greatest } else { FrameSelection::Least };
                 Box::new(Selected::new(selection, true, is_growing))
             }
             FunctionKind::Position { is_from_end } => {
@@ -188,7 +191,7 @@ impl WindowCall<'_> {
     }
 
     /// `nth_value` counts from the other end if its second argument is negative.
-    fn position(&self, is_from_end: bool) -> Result<Selection> {
+    fn position(&self, is_from_end: bool) -> Result<FrameSelection> {
         let nth = match self.args.get(1).map(integer_literal) {
             None => 1,
             Some(Some(nth)) if nth != 0 => nth,
@@ -200,7 +203,11 @@ impl WindowCall<'_> {
         };
         let count = nth.unsigned_abs() as usize;
         let counts_from_end = if nth > 0 { is_from_end } else { !is_from_end };
-        Ok(if counts_from_end { Selection::NthLast(count) } else { Selection::Nth(count) })
+        Ok(if counts_from_end {
+            FrameSelection::NthLast(count)
+        } else {
+            FrameSelection::Nth(count)
+        })
     }
 
     fn accumulated(&self) -> Result<Box<dyn FrameFunction>> {

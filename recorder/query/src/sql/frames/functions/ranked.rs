@@ -10,7 +10,7 @@ use std::sync::Arc;
 use datafusion::arrow::array::{ArrayRef, Float64Array};
 use datafusion::common::Result;
 
-use super::evaluator::{Chunk, FrameFunction, entering};
+use super::evaluator::{ArgumentChunk, FrameFunction, entering};
 use super::values::{ChunkKeys, KeptValues};
 use crate::sql::aggregates::{Key, Quantile, counted_rows, floats, keys};
 
@@ -64,7 +64,7 @@ impl Ranked {
 }
 
 impl FrameFunction for Ranked {
-    fn load(&mut self, chunk: Chunk) -> Result<()> {
+    fn load(&mut self, chunk: ArgumentChunk) -> Result<()> {
         let counted = counted_rows(&chunk.args[..1], chunk.filter.as_ref());
         self.keys.load(chunk.first_row, keys(&chunk.args[0])?, counted);
         self.values.load(chunk.rows(), chunk.args[0].clone(), |rows| rows.end > self.frame.start)

@@ -9,12 +9,12 @@ use std::ops::Range;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::common::Result;
 
-use super::evaluator::{Chunk, FrameFunction, entering};
+use super::evaluator::{ArgumentChunk, FrameFunction, entering};
 use super::values::{ChunkKeys, KeptValues};
 use crate::sql::aggregates::{Key, counted_rows, keys};
 
 #[derive(Clone, Copy)]
-pub(super) enum Selection {
+pub(super) enum FrameSelection {
     /// The row whose last argument is the least. Among equal rows, the earliest is selected.
     Least,
     /// Like `Least`, for the greatest.
@@ -31,7 +31,7 @@ struct Candidate {
 }
 
 pub(super) struct Selected {
-    selection: Selection,
+    selection: FrameSelection,
     skips_nulls: bool,
     /// The frame starts at `UNBOUNDED PRECEDING`, so no row leaves before its partition ends.
     is_growing: bool,
@@ -43,7 +43,7 @@ pub(super) struct Selected {
 }
 
 impl Selected {
-    pub fn new(selection: Selection, skips_nulls: bool, is_growing: bool) -> Self {
+    pub fn new(selection: FrameSelection, skips_nulls: bool, is_growing: bool) -> Self {
         Self {
             selection,
             skips_nulls,
@@ -60,20 +60,20 @@ impl Selected {
         // A later row stays in the frame longer, so an earlier one that it beats is never selected
         // again.
         let selected_rank = match self.selection {
-            Selection::Least => {
+            FrameSelection::Least => {
                 while candidates.back().is_some_and(|earlier| earlier.key > key) {
                     candidates.pop_back();
                 }
                 1
             }
-            Selection::Greatest => {
+            FrameSelection::Greatest => {
                 while candidates.back().is_some_and(|earlier| earlier.key < key) {
                     candidates.pop_back();
                 }
                 1
             }
-            Selection::Nth(nth) => nth,
-            Selection::NthLast(nth) => {
+            FrameSelection::Nth(nth) => nth,
+            FrameSelection::NthLast(nth) => {
                 if candidates.len() == nth {
                     candidates.pop_front();
                 }
@@ -99,21 +99,23 @@ impl Selected {
         self.frame = frame.clone();
 
         let index = match self.selection {
-            Selection::Least | Selection::Greatest => 0,
-            Selection::Nth(nth) => nth - 1,
-            Selection::NthLast(nth) => self.candidates.len().checked_sub(nth)?,
+            FrameSelection::Least | FrameSelection::Greatest => 0,
+            FrameSelection::Nth(nth) => nth - 1,
+            FrameSelection::NthLast(nth) => self.candidates.len().checked_sub(nth)?,
         };
         self.candidates.get(index).map(|candidate| candidate.row)
     }
 }
 
 impl FrameFunction for Selected {
-    fn load(&mut self, chunk: Chunk) -> Result<()> {
+    fn load(&mut self, chunk: ArgumentChunk) -> Result<()> {
         let rows = chunk.rows();
         let keys = match self.selection {
-            Selection::Least | Selection::Greatest => keys(&chunk.args[chunk.args.len() - 1])?,
+            FrameSelection::Least | FrameSelection::Greatest => {
+                keys(&chunk.args[chunk.args.len() - 1])?
+            }
             // A selection by position never compares its keys.
-            Selection::Nth(_) | Selection::NthLast(_) => vec![Key::Number(0); rows.len()],
+            FrameSelection::Nth(_) | FrameSelection::NthLast(_) => vec![Key::Number(0); rows.len()],
         };
         let required = if self.skips_nulls { &chunk.args[..] } else { &[] };
         self.keys.load(rows.start, keys, counted_rows(required, chunk.filter.as_ref()));

@@ -8,7 +8,7 @@ use std::ops::Range;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::common::Result;
 
-use super::evaluator::{Chunk, FrameFunction, entering};
+use super::evaluator::{ArgumentChunk, FrameFunction, entering};
 use crate::sql::aggregates::{Sliding, Summarise, Summary, summarise_rows};
 
 pub(super) struct Summarised<A: Summarise> {
@@ -70,7 +70,7 @@ impl<A: Summarise> Summarised<A> {
 }
 
 impl<A: Summarise> FrameFunction for Summarised<A> {
-    fn load(&mut self, chunk: Chunk) -> Result<()> {
+    fn load(&mut self, chunk: ArgumentChunk) -> Result<()> {
         self.chunk = summarise_rows(&self.aggregate, &chunk.args, chunk.filter.as_ref())?;
         self.first_row = chunk.first_row;
         Ok(())

@@ -15,8 +15,8 @@ use datafusion::execution::context::SessionContext;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder, TableScan, cast, lit, when};
 use tidewire_store::rollups::Ranges;
 
-use crate::source::{Diagnostics, Role, TableSource, needs_outer_context};
-use crate::sql::Provider;
+use crate::source::{ColumnRole, Diagnostics, TableSource, needs_outer_context};
+use crate::sql::SourceProvider;
 
 pub(crate) struct PlanContext<'a> {
     pub session: &'a SessionContext,
@@ -90,7 +90,7 @@ pub(crate) struct RollupPart {
 /// The table or topic that a scan reads. `None` if it is none of Tidewire's.
 pub(crate) fn source_of(scan: &TableScan) -> Option<Arc<dyn TableSource>> {
     let provider = source_as_provider(&scan.source).ok()?;
-    Some(provider.downcast_ref::<Provider>()?.table.clone())
+    Some(provider.downcast_ref::<SourceProvider>()?.table.clone())
 }
 
 /// Converts a tag of a rollup back into the column `name` of its source.
@@ -100,7 +100,8 @@ pub(crate) fn source_of(scan: &TableScan) -> Option<Arc<dyn TableSource>> {
 pub(crate) fn restore_key(source: &dyn TableSource, name: &str, tag: Expr) -> Result<Expr> {
     let schema = source.schema();
     let index = schema.index_of(name)?;
-    let is_non_tag_key = source.identifies_series(index) && source.role_at(index) != Role::Tag;
+    let is_non_tag_key =
+        source.identifies_series(index) && source.role_at(index) != ColumnRole::Tag;
     match schema.field(index).data_type() {
         DataType::Utf8 if is_non_tag_key || !schema.field(index).is_nullable() => {
             when(tag.clone().is_null(), lit("")).otherwise(tag)

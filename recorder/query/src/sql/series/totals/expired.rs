@@ -22,7 +22,7 @@ use super::context::{RollupPart, restore_key};
 use super::inputs::{RangeConditions, ReadingColumns, SignalColumns, expand};
 use super::signals::{Signal, Signals};
 use crate::source::{TableSource, time_literal};
-use crate::sql::Provider;
+use crate::sql::SourceProvider;
 use crate::sql::series::plans::{columns_of, filter, intern, project, union};
 use crate::sql::series::sweep::ReadingLayout;
 use crate::sql::series::trace::{ReplayPurpose, replay, stored_trace};
@@ -94,7 +94,7 @@ impl ExpiredReadings<'_> {
 
     /// Rows of the rollup, with the trace of each field as a signal.
     fn windows(&self, rollup: &RollupPart, fields: &[ReplayedField]) -> Result<LogicalPlan> {
-        let provider = Provider::new(rollup.table.clone(), &Default::default());
+        let provider = SourceProvider::new(rollup.table.clone(), &Default::default());
         let scan = LogicalPlanBuilder::scan(
             self.scan.table_name.clone(),
             provider_as_source(Arc::new(provider)),

@@ -19,7 +19,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, Operator, Window, cast, lit};
 
 use super::context::source_of;
 use super::lower::{LoweredAggregate, has_only_columns_of};
-use crate::source::{Role, TableSource, needs_outer_context};
+use crate::source::{ColumnRole, TableSource, needs_outer_context};
 use crate::sql::asof::mark::is_mark;
 use crate::sql::hidden::HiddenColumns;
 use crate::sql::series::plans::{columns_of, contains, intern};
@@ -158,7 +158,7 @@ fn is_stored_signal(statement: &LoweredAggregate, column: &Column) -> Result<boo
 /// The name of a column, unless it is the time or identifies a series.
 fn stored_field(table: &dyn TableSource, column: &Field) -> Option<String> {
     let index = table.schema().index_of(column.name()).ok()?;
-    let is_field = table.role_at(index) != Role::Time && !table.identifies_series(index);
+    let is_field = table.role_at(index) != ColumnRole::Time && !table.identifies_series(index);
     is_field.then(|| column.name().clone())
 }
 

@@ -32,14 +32,14 @@ use super::lower::LoweredAggregate;
 use super::signals::Signals;
 use super::time_use::TimeUse;
 use crate::source::lists::list_type;
-use crate::source::{Role, TableSource, needs_outer_context, time_type};
+use crate::source::{ColumnRole, TableSource, needs_outer_context, time_type};
 use crate::sql::series::measure::Course;
 use crate::sql::series::plans::{column_named, columns_of, contains, filter, project, union};
 use crate::sql::series::range::{TimeRange, null_time, selects_by_time};
 use crate::sql::series::reading::Link;
 use crate::sql::series::sweep::{self, Sweep, SweptTotal, total_names};
 use crate::sql::series::{notes, quality};
-use crate::sql::{Provider, events};
+use crate::sql::{SourceProvider, events};
 
 /// The spans that count. Afterwards the statement's keys and the conditions of its calls refer to
 /// them.
@@ -186,7 +186,7 @@ impl<'a> SweepSource<'a> {
         let mut fields =
             self.signals.all.iter().flat_map(|signal| self.signals.fields_of(&signal.expr));
         let is_traced = statement.timeline.series.is_none()
-            && table.role(&self.signals.time.try_as_col()?.name) == Some(Role::Time)
+            && table.role(&self.signals.time.try_as_col()?.name) == Some(ColumnRole::Time)
             && self.row_conditions.iter().all(|expr| self.signals.fields_of(expr).is_empty())
             && fields.all(|field| schema.field_with_name(&field.name).is_ok_and(has_trace));
         is_traced.then_some(table)
@@ -371,7 +371,7 @@ fn has_trace(field: &Field) -> bool {
 /// A scan of a table or its share, with a column for each field. The bundles in which a wide table
 /// packs its fields could hide the quality of a field.
 fn rescan(scan: &TableScan, table: Arc<dyn TableSource>) -> Result<LogicalPlan> {
-    let source = match source_as_provider(&scan.source)?.downcast_ref::<Provider>() {
+    let source = match source_as_provider(&scan.source)?.downcast_ref::<SourceProvider>() {
         Some(provider) => provider_as_source(Arc::new(provider.unbundled(table))),
         None => scan.source.clone(),
     };

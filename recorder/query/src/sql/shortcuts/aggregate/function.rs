@@ -15,7 +15,7 @@ use datafusion::physical_expr::expressions::{
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 
 use super::statistics::{BlockStatistic, StateField, plain_state};
-use crate::source::Role;
+use crate::source::ColumnRole;
 use crate::sql::series::{NEIGHBOURS, Neighbours};
 use crate::sql::shortcuts::ends::SeriesEnd;
 use crate::sql::shortcuts::pipeline::{Expr, Pipeline};
@@ -98,8 +98,8 @@ fn time_order(
     // `DISTINCT ON (machine) … ORDER BY machine, time` sorts by the group's keys first, which do
     // not matter within a run.
     let is_constant = |key: &Expr| {
-        input.depends_only_on(key, &[Role::Tag])
-            || (run_keys.contains(key) && input.depends_only_on(key, &[Role::Key]))
+        input.depends_only_on(key, &[ColumnRole::Tag])
+            || (run_keys.contains(key) && input.depends_only_on(key, &[ColumnRole::Key]))
     };
     let mut order = keys.iter().zip(call.order_bys()).skip_while(|(key, _)| is_constant(key));
     let (key, time) = order.next()?;

@@ -17,7 +17,7 @@ use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group
 use datafusion::physical_plan::aggregates::order::GroupOrdering;
 
 use super::texts::TextNumbers;
-use crate::source::Run;
+use crate::source::SeriesRun;
 
 /// Keys of one kind, with their places among all keys.
 struct KeyValues {
@@ -126,12 +126,12 @@ impl GroupNumbers {
     pub fn number_rows(
         &mut self,
         row_keys: &[ArrayRef],
-        runs: &[Run],
+        runs: &[SeriesRun],
         run_numbers: &[usize],
         groups: &mut Vec<usize>,
     ) -> Result<()> {
         groups.clear();
-        let runs = Run::with_rows(runs).map(|(_, rows)| rows).zip(run_numbers);
+        let runs = SeriesRun::with_rows(runs).map(|(_, rows)| rows).zip(run_numbers);
         let Some(of_rows) = &mut self.of_rows else {
             for (rows, number) in runs {
                 groups.extend(repeat_n(*number, rows.len()));

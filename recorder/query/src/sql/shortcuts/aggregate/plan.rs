@@ -17,7 +17,7 @@ use tidewire_influxql::calendar::Buckets;
 use super::buckets;
 use super::function::AggregateCall;
 use super::unnest::Unnesting;
-use crate::source::{Role, WantedEnds};
+use crate::source::{ColumnRole, WantedEnds};
 use crate::sql::ScanExec;
 use crate::sql::shortcuts::ends::SeriesEnd;
 use crate::sql::shortcuts::pipeline::{Expr, Pipeline};
@@ -64,7 +64,7 @@ impl RunKeys {
     fn new(keys: Vec<Expr>, buckets: Vec<Buckets>, input: &Pipeline<'_>) -> Option<Self> {
         let table = &input.scan.table;
         let columns = columns_of(input, &keys);
-        let is_key_member = |column: &usize| table.role_at(*column) == Role::Key;
+        let is_key_member = |column: &usize| table.role_at(*column) == ColumnRole::Key;
         let schema = Arc::new(table.scan_schema().project(&columns).ok()?);
         Some(Self {
             exprs: bind_all(keys, &schema)?,
@@ -91,8 +91,8 @@ impl GroupKeys {
         for (key, _) in original.group_expr().expr() {
             let key = input.resolve(key)?;
             let buckets = buckets::of_key(&key, input);
-            let is_run_key =
-                buckets.is_some() || input.depends_only_on(&key, &[Role::Tag, Role::Key]);
+            let is_run_key = buckets.is_some()
+                || input.depends_only_on(&key, &[ColumnRole::Tag, ColumnRole::Key]);
             keys.is_row_key.push(!is_run_key);
             keys.buckets.extend(buckets);
             if is_run_key {
@@ -238,7 +238,10 @@ impl Aggregation {
 
     fn is_constant_in_instance(&self, expr: &Expr) -> bool {
         collect_columns(expr).iter().all(|column| {
-            matches!(self.input.table.role_at(self.columns[column.index()]), Role::Tag | Role::Key)
+            matches!(
+                self.input.table.role_at(self.columns[column.index()]),
+                ColumnRole::Tag | ColumnRole::Key
+            )
         })
     }
 }

@@ -10,7 +10,7 @@ use datafusion::arrow::array::{Array, ArrayRef, AsArray, Float64Array, Int64Arra
 use datafusion::arrow::datatypes::{DataType, Float64Type, Int64Type};
 
 use super::statistics::{StateField, StatePart};
-use crate::source::Run;
+use crate::source::SeriesRun;
 use crate::sql::workarounds::extremes::{greater, lesser};
 
 /// Shorter runs, on average, are faster row by row.
@@ -24,7 +24,7 @@ const LANES: usize = 8;
 pub(super) fn of_runs(
     state: &[StateField],
     values: &ArrayRef,
-    runs: &[Run],
+    runs: &[SeriesRun],
 ) -> Option<Vec<ArrayRef>> {
     if values.len() < runs.len() * MIN_RUN_ROWS || values.logical_null_count() > 0 {
         return None;
@@ -32,7 +32,7 @@ pub(super) fn of_runs(
     state.iter().map(|field| field_of_runs(field, values, runs)).collect()
 }
 
-fn field_of_runs(field: &StateField, values: &ArrayRef, runs: &[Run]) -> Option<ArrayRef> {
+fn field_of_runs(field: &StateField, values: &ArrayRef, runs: &[SeriesRun]) -> Option<ArrayRef> {
     match (field.part, &field.ty) {
         (StatePart::Count, DataType::Int64) => {
             Some(Arc::new(Int64Array::from_iter_values(lengths(runs).map(|rows| rows as i64))))
@@ -52,13 +52,13 @@ fn field_of_runs(field: &StateField, values: &ArrayRef, runs: &[Run]) -> Option<
     }
 }
 
-fn lengths(runs: &[Run]) -> impl Iterator<Item = usize> {
-    Run::with_rows(runs).map(|(_, rows)| rows.len())
+fn lengths(runs: &[SeriesRun]) -> impl Iterator<Item = usize> {
+    SeriesRun::with_rows(runs).map(|(_, rows)| rows.len())
 }
 
 fn reduce_integers(
     values: &ArrayRef,
-    runs: &[Run],
+    runs: &[SeriesRun],
     combine: impl Fn(i64, i64) -> i64,
 ) -> Option<ArrayRef> {
     let values = values.as_primitive_opt::<Int64Type>()?.values();
@@ -67,15 +67,19 @@ fn reduce_integers(
 
 fn reduce_floats(
     values: &ArrayRef,
-    runs: &[Run],
+    runs: &[SeriesRun],
     combine: impl Fn(f64, f64) -> f64,
 ) -> Option<ArrayRef> {
     let values = values.as_primitive_opt::<Float64Type>()?.values();
     Some(Arc::new(Float64Array::from(reduce_runs(values, runs, combine)?)))
 }
 
-fn reduce_runs<T: Copy>(values: &[T], runs: &[Run], combine: impl Fn(T, T) -> T) -> Option<Vec<T>> {
-    Run::with_rows(runs).map(|(_, rows)| reduce(&values[rows], &combine)).collect()
+fn reduce_runs<T: Copy>(
+    values: &[T],
+    runs: &[SeriesRun],
+    combine: impl Fn(T, T) -> T,
+) -> Option<Vec<T>> {
+    SeriesRun::with_rows(runs).map(|(_, rows)| reduce(&values[rows], &combine)).collect()
 }
 
 /// Combines values in [`LANES`] independent chains. `None` if there are no values.

@@ -29,7 +29,7 @@ use super::function::EndFunction;
 use super::groups::GroupNumbers;
 use super::plan::{Aggregation, TIME_COLUMN};
 use super::{buckets, run_states};
-use crate::source::{BatchSink, BlockSummary, Partition, Run, WantedEnds, time_type};
+use crate::source::{BatchSink, BlockSummary, Partition, SeriesRun, WantedEnds, time_type};
 use crate::sql::series::rows_with_value;
 use crate::sql::shortcuts::ends::{EndSearch, EndSink, SeriesCounts, SeriesEnd};
 use crate::sql::shortcuts::pipeline::{evaluate_all, new_batch, passing_rows};
@@ -72,7 +72,7 @@ struct PendingBlock {
 
 /// The runs of a batch, none of which crosses the border of a bucket.
 struct NumberedRuns {
-    runs: Vec<Run>,
+    runs: Vec<SeriesRun>,
     /// The number of each run's keys. Without row keys, that is its group.
     numbers: Vec<usize>,
 }
@@ -157,7 +157,7 @@ impl<'p> AggregateSink<'p> {
     fn filter_and_update(
         &mut self,
         batch: RecordBatch,
-        runs: &[Run],
+        runs: &[SeriesRun],
         keys: &[ArrayRef],
     ) -> Result<()> {
         let (batch, runs) = self.filtered(batch, runs)?;
@@ -168,16 +168,20 @@ impl<'p> AggregateSink<'p> {
     }
 
     /// The rows that pass the filter, with their runs.
-    fn filtered(&self, batch: RecordBatch, runs: &[Run]) -> Result<(RecordBatch, Vec<Run>)> {
+    fn filtered(
+        &self,
+        batch: RecordBatch,
+        runs: &[SeriesRun],
+    ) -> Result<(RecordBatch, Vec<SeriesRun>)> {
         let Some(filter) = &self.plan.filter else { return Ok((batch, runs.to_vec())) };
         let passes = passing_rows(filter, &batch)?;
         let mut kept = Vec::new();
         let mut rows = 0;
-        for (run, run_rows) in Run::with_rows(runs) {
+        for (run, run_rows) in SeriesRun::with_rows(runs) {
             let passing = passes.slice(run_rows.start, run_rows.len()).count_set_bits();
             rows += passing;
             if passing > 0 {
-                kept.push(Run { end: rows, ..*run });
+                kept.push(SeriesRun { end: rows, ..*run });
             }
         }
 
@@ -190,7 +194,11 @@ impl<'p> AggregateSink<'p> {
     }
 
     /// Splits runs at the ends of buckets. Also returns the first time of each.
-    fn split_at_buckets(&self, batch: &RecordBatch, runs: Vec<Run>) -> (Vec<Run>, Vec<i64>) {
+    fn split_at_buckets(
+        &self,
+        batch: &RecordBatch,
+        runs: Vec<SeriesRun>,
+    ) -> (Vec<SeriesRun>, Vec<i64>) {
         if self.plan.run_keys.buckets.is_empty() {
             return (runs, Vec::new());
         }
@@ -203,7 +211,7 @@ impl<'p> AggregateSink<'p> {
                 let rest = &times[start..run.end];
                 let last = buckets::last_time(&self.plan.run_keys.buckets, rest[0]);
                 start += rows_until(rest, last).max(1);
-                pieces.push(Run { end: start, ..run });
+                pieces.push(SeriesRun { end: start, ..run });
                 first_times.push(rest[0]);
             }
         }
@@ -233,7 +241,12 @@ impl<'p> AggregateSink<'p> {
     }
 
     /// Adds filtered rows to all accumulators. `keys` has the key members that the runs refer to.
-    fn update(&mut self, batch: &RecordBatch, runs: Vec<Run>, keys: &[ArrayRef]) -> Result<()> {
+    fn update(
+        &mut self,
+        batch: &RecordBatch,
+        runs: Vec<SeriesRun>,
+        keys: &[ArrayRef],
+    ) -> Result<()> {
         let plan = self.plan;
         let (runs, times) = self.split_at_buckets(batch, runs);
         let series: Vec<u32> = runs.iter().map(|run| run.series).collect();
@@ -385,7 +398,7 @@ impl BatchSink for AggregateSink<'_> {
         self.plan.instance_ends()
     }
 
-    fn send(&mut self, batch: RecordBatch, runs: &[Run], keys: &[ArrayRef]) -> Result<bool> {
+    fn send(&mut self, batch: RecordBatch, runs: &[SeriesRun], keys: &[ArrayRef]) -> Result<bool> {
         match &self.plan.unnesting {
             Some(unnesting) => unnesting.expand(&batch, runs, &mut |batch, runs| {
                 self.filter_and_update(batch, runs, keys)
@@ -457,7 +470,7 @@ fn end_rows(
     rank: usize,
     values: &ArrayRef,
     passes: Option<&BooleanBuffer>,
-    runs: &[Run],
+    runs: &[SeriesRun],
 ) -> Vec<Option<usize>> {
     let nulls = if end.lists_neighbours {
         Some(rows_with_value(values).into())
@@ -474,5 +487,5 @@ fn end_rows(
         SeriesEnd::First => rows.filter(counts).nth(rank),
         SeriesEnd::Last => rows.filter(counts).nth_back(rank),
     };
-    Run::with_rows(runs).map(|(_, rows)| end_of(rows)).collect()
+    SeriesRun::with_rows(runs).map(|(_, rows)| end_of(rows)).collect()
 }

@@ -12,7 +12,7 @@ use datafusion::arrow::compute::take;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
 
-use crate::source::Run;
+use crate::source::SeriesRun;
 use crate::sql::shortcuts::pipeline::{Expr, evaluate_all, new_batch};
 
 /// Rows are expanded until they have this many elements, which limits the memory for repeated
@@ -33,8 +33,8 @@ impl Unnesting {
     pub fn expand(
         &self,
         batch: &RecordBatch,
-        runs: &[Run],
-        consume: &mut dyn FnMut(RecordBatch, &[Run]) -> Result<()>,
+        runs: &[SeriesRun],
+        consume: &mut dyn FnMut(RecordBatch, &[SeriesRun]) -> Result<()>,
     ) -> Result<()> {
         let lists = evaluate_all(&self.lists, batch)?;
         let lists: Vec<&ListArray> = lists.iter().map(AsArray::as_list).collect();
@@ -46,15 +46,15 @@ impl Unnesting {
         let mut first_row = 0;
         let mut element_count = 0;
         let mut expanded_runs = Vec::new();
-        for (run, rows) in Run::with_rows(runs) {
+        for (run, rows) in SeriesRun::with_rows(runs) {
             for row in rows.clone() {
                 element_count += lengths[row];
                 let ends_piece = element_count >= MAX_ELEMENTS || row + 1 == batch.num_rows();
                 // A run whose lists are all empty is left out.
                 let has_new_elements =
-                    element_count > expanded_runs.last().map_or(0, |last: &Run| last.end);
+                    element_count > expanded_runs.last().map_or(0, |last: &SeriesRun| last.end);
                 if has_new_elements && (ends_piece || row + 1 == rows.end) {
-                    expanded_runs.push(Run { end: element_count, ..*run });
+                    expanded_runs.push(SeriesRun { end: element_count, ..*run });
                 }
                 if ends_piece && element_count > 0 {
                     let rows = first_row..row + 1;

@@ -5,7 +5,7 @@
 //! have `random()`, `LIMIT` or sums of floats.
 //!
 //! A *step* is a node of the subquery's plan, and they are redone from the bottom up. The lowest
-//! ones form a [`Selection`]: rows that are the same for all outer rows, and the conditions that
+//! ones form a [`SimpleSelect`]: rows that are the same for all outer rows, and the conditions that
 //! become those of the join. Above that, an aggregate also groups by the number, a window also
 //! partitions by it, and a limit counts within it.
 
@@ -27,7 +27,7 @@ use datafusion::logical_expr::{
 use super::columns::{ColumnNamer, bind, is_correlated, project, seen_from_inside, substitute};
 use super::grouped::GroupedAggregate;
 use super::membership::has_rows;
-use super::selection::Selection;
+use super::selection::SimpleSelect;
 use crate::sql::workarounds::inspect::columns_of;
 
 const OUTER_NUMBER: &str = "number of the outer row";
@@ -86,7 +86,7 @@ impl DependentRows {
         if let LogicalPlan::Subquery(lateral) = step {
             return self.compute(&lateral.subquery, names);
         }
-        if let Some(selection) = Selection::of(step, names)? {
+        if let Some(selection) = SimpleSelect::of(step, names)? {
             return self.join(selection, names);
         }
         if let LogicalPlan::Aggregate(aggregate) = step
@@ -156,7 +156,11 @@ impl DependentRows {
 
     /// Pairs each row with the rows of a selection, whose columns are added to the subquery's.
     /// Returns whether a row has a match.
-    fn join_optional(&mut self, mut selection: Selection, names: &mut ColumnNamer) -> Result<Expr> {
+    fn join_optional(
+        &mut self,
+        mut selection: SimpleSelect,
+        names: &mut ColumnNamer,
+    ) -> Result<Expr> {
         let has_match = names.mark_rows(&mut selection.rows)?;
         let condition = self.bind(conjunction(selection.conditions).unwrap_or(lit(true)))?;
         let joined = self.builder().join_on(selection.rows, JoinType::Left, [condition])?;
@@ -170,7 +174,7 @@ impl DependentRows {
 
     /// Like an inner join with a selection, except that a row without a match stays as an absent
     /// one.
-    fn join(&mut self, selection: Selection, names: &mut ColumnNamer) -> Result<()> {
+    fn join(&mut self, selection: SimpleSelect, names: &mut ColumnNamer) -> Result<()> {
         let has_match = self.join_optional(selection, names)?;
         self.require(has_match);
         Ok(())
@@ -208,7 +212,7 @@ impl DependentRows {
         ) {
             return refuse("RIGHT JOIN or FULL JOIN");
         }
-        let Some(mut selection) = Selection::of(second, names)? else {
+        let Some(mut selection) = SimpleSelect::of(second, names)? else {
             return refuse("a join of two subqueries");
         };
 
@@ -241,7 +245,7 @@ impl DependentRows {
     /// Computes a semi, anti or mark join.
     fn test_matches(
         &mut self,
-        mut selection: Selection,
+        mut selection: SimpleSelect,
         join_type: JoinType,
         names: &mut ColumnNamer,
     ) -> Result<()> {

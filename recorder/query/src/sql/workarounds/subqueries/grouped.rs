@@ -14,11 +14,11 @@ use datafusion::logical_expr::{
 };
 
 use super::columns::{ColumnNamer, substitute};
-use super::selection::Selection;
+use super::selection::SimpleSelect;
 
 pub(super) struct GroupedAggregate {
     /// The aggregate's rows for all keys, with the conditions that select those of one outer row.
-    pub groups: Selection,
+    pub groups: SimpleSelect,
     /// Without `GROUP BY`, the aggregate has these values for a key that has no rows.
     pub empty_values: Option<Vec<Expr>>,
 }
@@ -27,7 +27,7 @@ impl GroupedAggregate {
     /// Returns `None` if the aggregate depends on the outer row in any other way, or has grouping
     /// sets.
     pub fn of(aggregate: &Aggregate, names: &mut ColumnNamer) -> Result<Option<Self>> {
-        let Some(input) = Selection::of(&aggregate.input, names)? else { return Ok(None) };
+        let Some(input) = SimpleSelect::of(&aggregate.input, names)? else { return Ok(None) };
 
         // The inner operand of each correlated condition becomes a further key.
         let mut keys = Vec::new();
@@ -58,7 +58,7 @@ impl GroupedAggregate {
             empty_values = Some(values.collect::<Result<_>>()?);
         }
         let rows = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(input.rows), keys, calls)?);
-        Ok(Some(Self { groups: Selection { rows, conditions, columns }, empty_values }))
+        Ok(Some(Self { groups: SimpleSelect { rows, conditions, columns }, empty_values }))
     }
 }
 

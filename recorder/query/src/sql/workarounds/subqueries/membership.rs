@@ -3,7 +3,7 @@
 //! Each is restated as `[NOT] EXISTS (…)` or `[NOT] operand op ANY (…)`. `ANY` is true if the
 //! comparison is true for some row, else NULL if it is NULL for some row, and else false.
 //!
-//! If the subquery is a [`Selection`], which only filters rows by the outer row, each "for some
+//! If the subquery is a [`SimpleSelect`], which only filters rows by the outer row, each "for some
 //! row" takes at most one semi, anti or mark join. A *mark join* keeps all its left rows, and adds
 //! a column that tells whether each has a match. Other subqueries go through [`DependentRows`].
 //! Throughout, `input` is the plan of the outer rows, and is replaced by the joined one.
@@ -24,7 +24,7 @@ use datafusion::logical_expr::{
 use super::answers::{self, AnyComparison};
 use super::columns::{ColumnNamer, bind, named_as, project, seen_from_inside};
 use super::dependent::DependentRows;
-use super::selection::Selection;
+use super::selection::SimpleSelect;
 use crate::sql::workarounds::inspect::columns_of;
 
 /// The search for NULL copies a subquery, so nested ones grow exponentially.
@@ -79,7 +79,7 @@ impl MembershipTest {
 
     /// Adds what the answer needs to `input`, and returns it: true, false or NULL.
     pub fn answer(&self, input: &mut LogicalPlan, names: &mut ColumnNamer) -> Result<Expr> {
-        let answer = match Selection::of(self.relevant_part(), names)? {
+        let answer = match SimpleSelect::of(self.relevant_part(), names)? {
             Some(selection) => {
                 let found = has_rows(self.matching_rows(&selection, input)?, input, names)?;
                 match self.unknown_condition(&selection, input, names)? {
@@ -102,7 +102,7 @@ impl MembershipTest {
         input: &mut LogicalPlan,
         names: &mut ColumnNamer,
     ) -> Result<Option<Expr>> {
-        let Some(selection) = Selection::of(self.relevant_part(), names)? else {
+        let Some(selection) = SimpleSelect::of(self.relevant_part(), names)? else {
             return self.answer(input, names).map(Some);
         };
         let matches = self.matching_rows(&selection, input)?;
@@ -150,7 +150,7 @@ impl MembershipTest {
     }
 
     /// The rows for which the comparison is true.
-    fn matching_rows(&self, selection: &Selection, input: &LogicalPlan) -> Result<Selection> {
+    fn matching_rows(&self, selection: &SimpleSelect, input: &LogicalPlan) -> Result<SimpleSelect> {
         let Some(AnyComparison { operand, op }) = &self.comparison else {
             return Ok(selection.clone());
         };
@@ -178,7 +178,7 @@ impl MembershipTest {
     /// searched apart, so that no join needs to compare all pairs of rows.
     fn unknown_condition(
         &self,
-        selection: &Selection,
+        selection: &SimpleSelect,
         input: &mut LogicalPlan,
         names: &mut ColumnNamer,
     ) -> Result<Option<Expr>> {
@@ -222,7 +222,7 @@ pub(super) fn three_valued(is_found: Expr, is_unknown: Expr) -> Result<Expr> {
 /// Adds to `input` what tells whether the selection has a row, and returns that condition. It is
 /// never NULL.
 pub(super) fn has_rows(
-    selection: Selection,
+    selection: SimpleSelect,
     input: &mut LogicalPlan,
     names: &mut ColumnNamer,
 ) -> Result<Expr> {

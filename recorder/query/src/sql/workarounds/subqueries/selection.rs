@@ -14,7 +14,7 @@ use crate::sql::workarounds::inspect::columns_of;
 
 /// `SELECT columns FROM rows WHERE conditions`.
 #[derive(Clone)]
-pub(super) struct Selection {
+pub(super) struct SimpleSelect {
     /// The part that is the same for all outer rows. Its columns have unique, made-up names.
     pub rows: LogicalPlan,
     /// The conditions that refer to the outer row. All others are filters within `rows`.
@@ -22,7 +22,7 @@ pub(super) struct Selection {
     pub columns: Vec<Expr>,
 }
 
-impl Selection {
+impl SimpleSelect {
     /// Returns `None` if anything but filters, projections and aliases lies above a reference to
     /// the outer row.
     pub fn of(plan: &LogicalPlan, names: &mut ColumnNamer) -> Result<Option<Self>> {
