@@ -11,3 +11,7 @@ pub type Away = crate::Outage;
 #[doc(hidden)]
 #[deprecated(note = "use `QueryResult`")]
 pub type Answered = crate::QueryResult;
+
+#[doc(hidden)]
+#[deprecated(note = "use `Compression`")]
+pub use crate::Compression as Packing;

@@ -44,5 +44,5 @@ pub use client::{Client, QueryResult, Written};
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use error::{BufferError, ClientError};
-pub use options::{ClientOptions, Packing, Precision};
+pub use options::{ClientOptions, Compression, Precision};
 pub use response::LineError;

@@ -26,7 +26,7 @@ pub struct ClientOptions {
     pub ca_file: Option<PathBuf>,
     /// How bodies are compressed.
     #[doc(alias = "compression")]
-    pub packing: Packing,
+    pub packing: Compression,
     /// How long the server may be silent before the connection counts as broken.
     pub timeout: Duration,
     /// How long [`Client::write`](crate::Client::write) retries while the server does not accept
@@ -46,7 +46,7 @@ impl Default for ClientOptions {
             token: None,
             token_file: None,
             ca_file: None,
-            packing: Packing::Gzip,
+            packing: Compression::Gzip,
             timeout: Duration::from_secs(60),
             patience: Duration::from_secs(30),
         }
@@ -91,7 +91,7 @@ impl Precision {
 
 /// How bodies are compressed. A server that does not support it gets them uncompressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Packing {
+pub enum Compression {
     /// No compression, which is the quickest on the same machine.
     Plain,
     /// Every server understands gzip.

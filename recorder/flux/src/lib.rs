@@ -14,7 +14,7 @@
 //! use tidewire_influxql::{QueryError, Value};
 //!
 //! // One measurement `pump` with one field `flow`, which has two values.
-//! let mut ask = |statement: &Statement, database: &str| -> Result<QueryResult, QueryError> {
+//! let mut run = |statement: &Statement, database: &str| -> Result<QueryResult, QueryError> {
 //!     assert_eq!(database, "plant");
 //!     let values = match statement {
 //!         Statement::Show(_) => vec![Value::from("flow"), Value::from("float")],
@@ -25,7 +25,7 @@
 //! };
 //! let request = Request::new("from(bucket: \"plant\") |> range(start: 0, stop: 60)");
 //! let mut csv = Vec::new();
-//! execute(&request, &Options::default(), &mut ask, &mut csv)?;
+//! execute(&request, &Options::default(), &mut run, &mut csv)?;
 //! assert_eq!(
 //!     String::from_utf8(csv)?.replace("\r\n", "\n"),
 //!     "\
@@ -73,7 +73,7 @@ pub use request::Request;
 pub use tidewire_influxql::Options;
 
 /// Runs an InfluxQL statement on the named database. `SHOW DATABASES` has no database.
-pub type Ask<'a> = dyn FnMut(&Statement, &str) -> Result<QueryResult, QueryError> + 'a;
+pub type StatementRunner<'a> = dyn FnMut(&Statement, &str) -> Result<QueryResult, QueryError> + 'a;
 
 /// Runs a query, and writes its result as annotated CSV.
 ///
@@ -85,7 +85,7 @@ pub type Ask<'a> = dyn FnMut(&Statement, &str) -> Result<QueryResult, QueryError
 pub fn execute(
     request: &Request,
     options: &Options,
-    ask: &mut Ask<'_>,
+    run_statement: &mut StatementRunner<'_>,
     out: &mut dyn Write,
 ) -> Result<(), FluxError> {
     let locate = |failure: error::Failure| failure.locate(&request.text);
@@ -95,7 +95,7 @@ pub fn execute(
     let yields = evaluate::evaluate(externs, &statements, now).map_err(locate)?;
 
     let limits = table::TableLimits { rows: options.most_rows, bytes: options.most_bytes };
-    let mut reader = source::StreamReader { ask, limits };
+    let mut reader = source::StreamReader { run_statement, limits };
     let mut writer = csv::CsvWriter::new(out, &request.dialect);
     for result in &yields {
         match reader.read(&result.stream).map_err(locate) {

@@ -19,7 +19,7 @@ use ureq::typestate::WithBody;
 use ureq::{Agent, Body, RequestBuilder};
 
 use crate::retry::RetryDelay;
-use crate::{ClientError, ClientOptions, Packing};
+use crate::{ClientError, ClientOptions, Compression};
 use token::token_header;
 use transport::{explain, new_agent, parse_host, read_reply};
 
@@ -67,7 +67,7 @@ impl Client {
             agent: new_agent(&server, &options)?,
             server,
             authorization: Mutex::new(token_header(&options)?),
-            is_compression_off: AtomicBool::new(options.packing == Packing::Plain),
+            is_compression_off: AtomicBool::new(options.packing == Compression::Plain),
             expect_continue: AtomicBool::new(false),
             has_warned_of_overwrites: AtomicBool::new(false),
             has_relayed_warning: AtomicBool::new(false),

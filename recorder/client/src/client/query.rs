@@ -8,7 +8,7 @@ use ureq::http::header::{ACCEPT_ENCODING, CONTENT_TYPE};
 
 use super::Client;
 use super::transport::{notes_header, parse_host, read_reply};
-use crate::{ClientError, Packing};
+use crate::{ClientError, Compression};
 
 /// The result of a query, read as it arrives.
 pub struct QueryResult {
@@ -94,7 +94,7 @@ impl Client {
 
     /// Compression only costs time if the server is on the same machine.
     fn wants_compressed_results(&self) -> bool {
-        self.options.packing != Packing::Plain
+        self.options.packing != Compression::Plain
             && !parse_host(&self.server).is_ok_and(|host| is_loopback(&host))
     }
 }

@@ -10,7 +10,7 @@ use ureq::http::header::{CONTENT_ENCODING, CONTENT_TYPE, EXPECT};
 
 use super::Client;
 use super::transport::{explain, read_reply};
-use crate::Packing;
+use crate::Compression;
 use crate::key::IdempotencyKey;
 use crate::response::{HttpReply, Prerequisite, Retryable, SendOutcome};
 
@@ -101,14 +101,14 @@ impl Client {
             return None;
         }
         match self.options.packing {
-            Packing::Plain => None,
-            Packing::Gzip => {
+            Compression::Plain => None,
+            Compression::Gzip => {
                 let mut bytes = Vec::with_capacity(lines.len() / 4);
                 let mut encoder = flate2::read::GzEncoder::new(lines, flate2::Compression::fast());
                 encoder.read_to_end(&mut bytes).ok()?;
                 Some(CompressedBody { bytes, content_encoding: "gzip" })
             }
-            Packing::Zstd => {
+            Compression::Zstd => {
                 let bytes = zstd::bulk::compress(lines, 1).ok()?;
                 Some(CompressedBody { bytes, content_encoding: "zstd" })
             }

@@ -18,7 +18,7 @@ use tidewire_influxql::Value;
 use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::{Expr, Listing, Measurement, Show, Statement, Which};
 
-use crate::Ask;
+use crate::StatementRunner;
 use crate::error::{Failure, QueryOffset, Result};
 use crate::evaluate::{Bucket, Stream, StreamSource};
 use crate::formula::Formula;
@@ -35,7 +35,7 @@ const RANGE_COLUMNS: [&str; 2] = ["_start", "_stop"];
 
 pub(crate) struct StreamReader<'a, 'b> {
     /// Runs an InfluxQL statement on a database.
-    pub ask: &'a mut Ask<'b>,
+    pub run_statement: &'a mut StatementRunner<'b>,
     pub limits: TableLimits,
 }
 
@@ -199,7 +199,7 @@ impl StreamReader<'_, '_> {
         condition: Option<Expr>,
     ) -> Result<QueryResult> {
         let show = Show { what, database: None, from, condition, limit: 0, offset: 0 };
-        Ok((self.ask)(&Statement::Show(show), database)?)
+        Ok((self.run_statement)(&Statement::Show(show), database)?)
     }
 }
 

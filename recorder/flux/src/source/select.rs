@@ -91,7 +91,7 @@ impl StreamReader<'_, '_> {
             return Ok(Vec::new());
         }
         let statement = Statement::Select(Box::new(build_select(spec, set, fields, mode)));
-        let result = (self.ask)(&statement, spec.database)?;
+        let result = (self.run_statement)(&statement, spec.database)?;
         let builder = TableBuilder { spec, measurement: &set.measurement, mode };
         Ok(builder.build(result, fields))
     }
