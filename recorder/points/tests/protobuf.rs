@@ -258,3 +258,19 @@ fn few_bytes_cannot_claim_much_memory() {
     let words = outcome(&series).1;
     assert!(words.contains("send less at once"), "{words}");
 }
+
+#[test]
+fn a_replaced_value_does_not_make_a_row() {
+    let name = field(1, b"m");
+    let replaced = entry(3, "v", &double(1.0));
+    // The column of the field is either new or known.
+    for earlier in [Vec::new(), point(&[name.clone(), replaced.clone(), time(1)])] {
+        for last in [entry(3, "v", &double(f64::NAN)), entry(3, "v", b"")] {
+            let once = point(&[name.clone(), last.clone(), time(2)]);
+            let twice = point(&[name.clone(), replaced.clone(), last, time(2)]);
+            let (expected, _) = outcome(&[earlier.clone(), once].concat());
+            let (rows, _) = outcome(&[earlier.clone(), twice].concat());
+            assert_eq!(rows, expected);
+        }
+    }
+}
