@@ -198,6 +198,17 @@ impl<'b> RowWriter<'b> {
         previous_point != point
     }
 
+    /// Whether the current point has a value of this field.
+    #[cold]
+    pub fn has_value(&self, field: usize) -> bool {
+        let row = self.rows.places().len();
+        let columns = self.shape.fields[field].columns;
+        columns
+            .into_iter()
+            .any(|column| column != NO_COLUMN && self.rows.get(column, row).is_some())
+            || self.point.deferred.iter().any(|deferred| deferred.field == field)
+    }
+
     /// Removes the current point's value of one field.
     pub fn clear(&mut self, field: usize) {
         self.point.deferred.retain(|deferred| deferred.field != field);

@@ -23,7 +23,7 @@ const DOUBLE_KEY: u8 = short_key(value::DOUBLE, FIXED64);
 
 pub struct FieldDecoder<'b> {
     row: RowWriter<'b>,
-    /// How many values were set.
+    /// How many fields have a value.
     pub value_count: usize,
     /// How many values were left out because they are NaN or infinite.
     pub non_finite_count: usize,
@@ -96,8 +96,9 @@ impl<'b> FieldDecoder<'b> {
     fn add_value(&mut self, field: usize, message: &[u8]) -> Result<(), Wrong> {
         let value = self.decode_value(field, message)?;
         let is_duplicate = !self.row.claim(field);
-        if is_duplicate {
+        if is_duplicate && self.row.has_value(field) {
             self.row.clear(field);
+            self.value_count -= 1;
         }
         match value {
             Some(Value::Float(number)) if !number.is_finite() => self.non_finite_count += 1,
