@@ -184,3 +184,9 @@ fn a_bad_value_follows_its_field_and_fails_no_check() {
     check("{field: t, convert: {factor: 2}}", &[(bad, "m t_bad=1000,t_quality=\"0\",u=1 1")]);
     check("{rename: {fields: {t: oil}}}", &[(bad, "m oil_bad=500,oil_quality=\"0\",u=1 1")]);
 }
+
+#[test]
+fn renaming_to_the_same_name_changes_nothing() {
+    let rule = "{rename: {tags: {host: host, s: site}, fields: {v: v}}}";
+    check(rule, &[("m,host=a,s=b v=1 1", "m,host=a,site=b v=1 1")]);
+}
