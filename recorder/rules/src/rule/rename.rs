@@ -108,7 +108,7 @@ fn rename_column(rule: RuleRef, rows: &mut RuleRows, index: usize, new: &str) ->
 }
 
 fn rename_tags(tags: &mut Tags, renames: &Renames) -> Result<(), TagError> {
-    for (old, new) in renames {
+    for (old, new) in renames.iter().filter(|(old, new)| old != new) {
         let Some(index) = tags.iter().position(|(name, _)| name == old) else { continue };
         if tags.iter().any(|(name, _)| name == new) {
             return Err(TagError::RenameConflict { old: old.clone(), new: new.clone() });
