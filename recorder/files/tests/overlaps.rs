@@ -91,3 +91,19 @@ fn a_further_part_of_the_time_does_not_double_a_file() {
     let error = take(&path, &store, &options).unwrap_err().to_string();
     assert!(error.contains("would be duplicated"), "{error}");
 }
+
+#[test]
+fn integers_conflict_even_if_they_round_to_one_float() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = store(dir.path());
+    let import = |count: u64| {
+        let text = format!("time,count\n1777636801,{count}\n1777636802,{count}\n");
+        take(&file(dir.path(), "t.csv", &text), &store, &Options::default())
+    };
+    import(1_152_921_504_606_846_977).unwrap();
+    let error = import(1_152_921_504_606_846_978).unwrap_err().to_string();
+    assert!(
+        error.contains("was 1152921504606846977, and here it is 1152921504606846978"),
+        "{error}"
+    );
+}
