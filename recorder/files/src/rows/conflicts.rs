@@ -219,14 +219,26 @@ pub fn format_time(time: i64) -> String {
     }
 }
 
-/// Compares numbers as floats, since a field may have been converted to those.
+/// Two integers are compared exactly. An integer beside a float is rounded, since its field may
+/// have been converted to floats.
 fn is_same(one: &Value<'_>, other: &Value<'_>) -> bool {
     if one == other {
         return true;
     }
+    if let (Some(one), Some(other)) = (as_integer(one), as_integer(other)) {
+        return one == other;
+    }
     match (as_float(one), as_float(other)) {
         (Some(one), Some(other)) => one == other || (one.is_nan() && other.is_nan()),
         _ => false,
+    }
+}
+
+fn as_integer(value: &Value<'_>) -> Option<i128> {
+    match value {
+        Value::Integer(number) => Some(i128::from(*number)),
+        Value::Unsigned(number) => Some(i128::from(*number)),
+        Value::Float(_) | Value::Boolean(_) | Value::Text(_) => None,
     }
 }
 
