@@ -368,3 +368,10 @@ fn a_copy_reports_fields_that_sql_renames() {
         ]
     );
 }
+
+#[test]
+fn a_default_decides_whether_an_untyped_column_is_a_tag() {
+    let text = "#default,_result,,,,a,\n,result,table,_time,_measurement,site,flow\n\
+                ,,0,1970-01-01T00:00:05Z,pump,,1\n,,1,1970-01-01T00:00:05Z,pump,b,2\n";
+    assert_eq!(rows_of(text), ["pump,site=a flow=Float(1.0) 5", "pump,site=b flow=Float(2.0) 5"]);
+}
