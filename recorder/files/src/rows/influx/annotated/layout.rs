@@ -155,9 +155,8 @@ impl TableLayout {
     fn settle_undecided(&mut self, cells: &[Cow<'_, str>]) {
         for index in std::mem::take(&mut self.roles.undecided) {
             let AnnotatedColumn { label, datatype, .. } = &self.columns.list[index];
-            // The index of a computed column lies beyond the cells.
-            let text = &cells[index.min(cells.len() - 1)];
-            let looks_like_string = !text.is_empty() && datatype::infer(text).is_none();
+            let text = self.columns.text(index, cells);
+            let looks_like_string = !text.is_empty() && datatype::infer(&text).is_none();
             if *datatype == Datatype::String || looks_like_string {
                 self.notes.push(format!(
                     "the export has no group key: `{label}` is taken for a tag. `--tag` names the \
