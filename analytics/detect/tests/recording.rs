@@ -9,6 +9,7 @@ use tidewire_detect::{
 };
 use tidewire_models::{Kind, ModelError};
 use tidewire_store::{Store, StoreOptions};
+use tidewire_types::event::FaultTruth;
 use tidewire_types::sensor::{Current, Temperature, Vibration};
 
 const FAULTS: [(usize, usize); 2] = [(6_000, 9_000), (18_000, 20_000)];
@@ -187,4 +188,22 @@ fn a_model_of_another_type_is_refused_before_anything_runs() {
     let error = scan(&recording, &types, &options(file), (None, None), &stats, |_| {}).unwrap_err();
     assert!(matches!(error, DetectError::Model(ModelError::WrongType { .. })), "{error}");
     assert!(error.to_string().contains("tidewire::sensor::Temperature"), "{error}");
+}
+
+#[test]
+fn a_fault_without_an_end_is_left_out_to_the_end_of_the_recording() {
+    let dir = tempfile::tempdir().unwrap();
+    record(dir.path(), 24, 3, &FAULTS[..1]);
+    // Both starts are announced, and only the first fault has ended.
+    let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+    let id = topic::<FaultTruth>(&store, "truth");
+    for (sequence, fault) in (2..).zip(truths(&FAULTS)) {
+        let start = FaultTruth { end_ns: 0, ..fault };
+        store.append(id, &sample(&start, "pump1", start.start_ns, sequence)).unwrap();
+    }
+    store.close().unwrap();
+
+    let options = TrainOptions { exclude_faults: Some("truth".into()), ..train_options(Kind::Pca) };
+    let model = train(dir.path(), &tidewire_types::registry(), &options, &mut |_| {}).unwrap();
+    assert_eq!(model.header().training.rows, 48_000 - (3_000 + 2_000 + 1) - 6_000);
 }
