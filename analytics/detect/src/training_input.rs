@@ -3,6 +3,7 @@
 //! A model learns normal operation. If the options name a topic on which faults were announced, the
 //! rows during those faults are left out.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use tidewire_idl::{TypeHandle, TypeSupport};
@@ -86,22 +87,27 @@ impl ExcludedFault {
     }
 }
 
-/// Reads the faults that were announced on a topic.
+/// Reads the faults that were announced on a topic. One whose end was not recorded never ends.
 fn read_faults(
     recording: &mut Recording<'_>,
     topic: &str,
 ) -> Result<Vec<ExcludedFault>, DetectError> {
     let sources = vec![recording.find(topic, None)?.clone()];
-    let mut faults = Vec::new();
+    let mut faults = BTreeMap::new();
     recording.for_each_sample(&Selection { sources, ..Selection::default() }, |sample| {
         // Anything else on the topic has nothing to exclude.
         let Ok(fault) = FaultTruth::decode(&sample.payload) else { return };
+        let point = point::of_sample(&sample.info, Some(&fault.point)).into_owned();
+        // Each run of a simulator counts its faults anew, so the start is part of the key.
+        let key = (point.clone(), fault.topic, fault.kind, fault.id, fault.start_ns);
+
         // The announcement of a start has no end yet; the update at its end has both.
-        let end = if fault.end_ns > 0 { fault.end_ns } else { fault.start_ns };
-        faults.push(ExcludedFault {
-            point: point::of_sample(&sample.info, Some(&fault.point)).into_owned(),
-            times: fault.start_ns..=end.saturating_add(FAULT_AFTERMATH_NS),
-        });
+        if fault.end_ns > 0 {
+            let times = fault.start_ns..=fault.end_ns.saturating_add(FAULT_AFTERMATH_NS);
+            faults.insert(key, ExcludedFault { point, times });
+        } else {
+            faults.entry(key).or_insert(ExcludedFault { point, times: fault.start_ns..=i64::MAX });
+        }
     })?;
-    Ok(faults)
+    Ok(faults.into_values().collect())
 }
