@@ -89,3 +89,29 @@ fn a_model_of_windows_and_one_of_relations_replace_each_other() {
     let models = out.iter().map(|found| found.anomaly.model.split(['-', '/']).nth(1).unwrap());
     assert_eq!(Vec::from_iter(models), ["pca", "pca", "relations", "relations", "pca"]);
 }
+
+#[test]
+fn a_new_model_starts_without_drifted_series() {
+    const HOUR: i64 = 3_600_000 * MS;
+    let dir = tempfile::tempdir().unwrap();
+    let file = trained(dir.path(), Kind::Pca);
+    let types = tidewire_types::registry();
+    let stats = Arc::new(DetectStats::default());
+    let mut engine =
+        Engine::new(&options(file.clone()), &|_, name| types.get(name), stats.clone()).unwrap();
+
+    // Drift takes an hour, most of which may be a pause.
+    let mut out: Vec<Detection> = Vec::new();
+    for (row, value) in vibration("pump1", 30, 3, |row| row > 6000).iter().enumerate() {
+        let pause = if row > 8000 { HOUR } else { 0 };
+        let time = START + row as i64 * MS + pause;
+        engine.push(0, &sample(value, "pump1", time, row as u64 + 1), time, &mut out);
+        engine.score(&|| time, &mut out).unwrap();
+    }
+    assert_eq!(stats.snapshot().unfit, 1);
+
+    let new = TrainOptions { id: "better".into(), ..train_options(Kind::Pca) };
+    train(&dir.path().join("normal"), &types, &new, &mut |_| {}).unwrap().save(&file).unwrap();
+    engine.refresh();
+    assert_eq!(stats.snapshot().unfit, 0);
+}
