@@ -27,6 +27,10 @@ pub(super) struct ModelDrift {
 }
 
 impl ModelDrift {
+    pub fn is_unfit(&self) -> bool {
+        self.is_unfit
+    }
+
     /// Takes the time of a window, and whether it was above the threshold.
     pub fn push(&mut self, time: i64, is_above: bool) -> Option<FitChange> {
         let since = *self.since.get_or_insert(time);

@@ -148,7 +148,7 @@ impl Lane {
         self.stamp = stamp;
 
         let file = self.file.clone();
-        match self.reload() {
+        match self.reload(stats) {
             Ok(()) => {
                 self.checksum = checksum(&file);
                 let model = &self.model().header().id;
@@ -163,13 +163,13 @@ impl Lane {
 
     /// Swaps in the model that the file has now. The series and their open events are kept if the
     /// same runner suits it.
-    fn reload(&mut self) -> Result<(), DetectError> {
+    fn reload(&mut self, stats: &DetectStats) -> Result<(), DetectError> {
         let model = Arc::new(Model::load(&self.file)?);
         model.check_schema(&self.ty.name, &self.model.header().fields)?;
 
         self.successor = None;
         match (&mut self.runner, model.relations()) {
-            (ModelRunner::Windows(detector), None) => detector.swap(model.clone())?,
+            (ModelRunner::Windows(detector), None) => detector.swap(model.clone(), stats)?,
             (ModelRunner::Relations(detector), Some(_)) => detector.set_model(model.clone()),
             _ => {
                 self.successor =
@@ -190,8 +190,9 @@ impl Lane {
     ) -> Result<(), DetectError> {
         let Some(successor) = self.successor.take() else { return Ok(()) };
         self.finish(now, stats, out)?;
-        if let ModelRunner::Relations(detector) = std::mem::replace(&mut self.runner, successor) {
-            detector.release(scope, stats);
+        match std::mem::replace(&mut self.runner, successor) {
+            ModelRunner::Windows(mut detector) => detector.forget_drifts(stats),
+            ModelRunner::Relations(detector) => detector.release(scope, stats),
         }
         Ok(())
     }

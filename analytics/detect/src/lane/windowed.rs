@@ -103,7 +103,7 @@ impl WindowDetector {
     }
 
     /// Swaps in another model. The state of the series and their open events are kept.
-    pub fn swap(&mut self, model: Arc<Model>) -> Result<(), DetectError> {
+    pub fn swap(&mut self, model: Arc<Model>, stats: &DetectStats) -> Result<(), DetectError> {
         let header = model.header();
         if header.window != *self.windows.spec() {
             self.windows = Windows::new(header.window.clone())?;
@@ -111,9 +111,16 @@ impl WindowDetector {
             self.pending = Vec::new();
         }
         self.events.rename(&header.id);
-        self.drifts.clear();
+        self.forget_drifts(stats);
         self.scorer = Scorer::new(model);
         Ok(())
+    }
+
+    /// Takes the series that the outgoing model did not fit out of the node's count.
+    pub fn forget_drifts(&mut self, stats: &DetectStats) {
+        let unfit = self.drifts.values().filter(|drift| drift.is_unfit()).count();
+        stats.unfit.fetch_sub(unfit as u64, Relaxed);
+        self.drifts.clear();
     }
 
     /// The values of an anomaly's leading field, beside the most similar earlier ones.
