@@ -157,3 +157,17 @@ impl ColumnSink for RowSink {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn integer_keys_keep_all_their_digits() {
+        let mut sink = RowSink { roles: vec![ColumnRole::Group; 3], ..RowSink::default() };
+        sink.i64(0, 7);
+        sink.i64(1, -9_007_199_254_740_993);
+        sink.u64(2, u64::MAX);
+        assert_eq!(sink.group, "7/-9007199254740993/18446744073709551615");
+    }
+}
