@@ -104,6 +104,7 @@ impl RowSink {
     }
 }
 
+/// Integer and decimal keys do not pass through a float, whose rounding would merge their series.
 impl ColumnSink for RowSink {
     fn null(&mut self, _column: usize) {}
 
@@ -112,11 +113,17 @@ impl ColumnSink for RowSink {
     }
 
     fn i64(&mut self, column: usize, value: i64) {
-        self.take_number(column, value as f64);
+        match self.roles[column] {
+            ColumnRole::Group => self.append_to_group(&value),
+            _ => self.take_number(column, value as f64),
+        }
     }
 
     fn u64(&mut self, column: usize, value: u64) {
-        self.take_number(column, value as f64);
+        match self.roles[column] {
+            ColumnRole::Group => self.append_to_group(&value),
+            _ => self.take_number(column, value as f64),
+        }
     }
 
     fn f32(&mut self, column: usize, value: f32) {
