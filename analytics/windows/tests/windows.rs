@@ -200,3 +200,21 @@ fn rows_that_lack_fields_are_filled_in_order_of_time() {
     assert_eq!(values, [(20, &[1.0, 2.0, 3.0, 4.0][..]), (40, &[5.0, 4.0, 6.0, 7.0])]);
     assert_eq!(windows.stats().invalid, 1);
 }
+
+#[test]
+fn windows_resume_after_a_lasting_slowdown() {
+    let spec = WindowSpec { length: 8, hop: 8, lateness: 0, ..WindowSpec::default() };
+    // A writer that takes turns between two series gives one of them only odd numbers.
+    for sequence_step in [1, 2] {
+        let mut input = rows(100);
+        for (index, row) in (0..).zip(&mut input) {
+            row.sequence = 1 + index * sequence_step;
+            if index >= 40 {
+                row.time *= 100;
+            }
+        }
+        let (out, _) = run(&spec, input);
+        let last = out.last().unwrap();
+        assert_eq!(last.end - last.start, 700 * MS);
+    }
+}
