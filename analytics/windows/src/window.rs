@@ -111,6 +111,7 @@ pub struct Windower {
     /// The last intervals between rows and their median, which is the period unless that is fixed.
     intervals: VecDeque<i64>,
     median: Option<i64>,
+    intervals_seen: u64,
     resampler: Resampler,
     /// A reused buffer for the output of the resampler.
     resampled: Vec<Row>,
@@ -145,6 +146,7 @@ impl Windower {
             fixed_period: spec.period,
             intervals: VecDeque::with_capacity(MEDIAN_INTERVALS + 1),
             median: None,
+            intervals_seen: 0,
             resampler: Resampler::new(spec.resample),
             resampled: Vec::new(),
             last: None,
@@ -201,18 +203,23 @@ impl Windower {
             self.rows.clear();
             self.rows_to_skip = 0;
             self.resampler.reset();
-        } else if interval > 0 && self.fixed_period.is_none() {
-            self.learn_period(interval, row.sequence);
+        }
+
+        // Gaps count too: a few do not move the median, and a lasting slowdown has to.
+        if interval > 0 && self.fixed_period.is_none() {
+            self.learn_period(interval);
         }
     }
 
-    fn learn_period(&mut self, interval: i64, sequence: u64) {
+    fn learn_period(&mut self, interval: i64) {
+        self.intervals_seen += 1;
         self.intervals.push_back(interval);
         if self.intervals.len() > MEDIAN_INTERVALS {
             self.intervals.pop_front();
         }
 
-        let is_due = sequence.is_multiple_of(MEDIAN_REFRESH_ROWS) || self.median.is_none();
+        let is_due =
+            self.intervals_seen.is_multiple_of(MEDIAN_REFRESH_ROWS) || self.median.is_none();
         if is_due && self.intervals.len() >= MIN_INTERVALS {
             let mut sorted: Vec<i64> = self.intervals.iter().copied().collect();
             sorted.sort_unstable();
