@@ -220,6 +220,18 @@ mod tests {
     }
 
     #[test]
+    fn drops_during_a_request_are_reported_in_the_next() {
+        let mut queue = ChangeQueue::default();
+        queue.push(alert("first", "p", None));
+        assert_eq!(next(&mut queue)["truncatedAlerts"], 0);
+        for point in 0..MAX_QUEUED_ALERTS + 9 {
+            queue.push(alert("hot", &format!("p{point}"), None));
+        }
+        queue.acknowledge(true, Instant::now());
+        assert_eq!(next(&mut queue)["truncatedAlerts"], 10);
+    }
+
+    #[test]
     fn the_oldest_are_dropped_and_counted() {
         let mut queue = ChangeQueue::default();
         queue.push(alert("first", "p", None));
