@@ -35,8 +35,10 @@ pub(super) struct ChangeQueue {
     /// How many alerts at the front are in flight.
     in_flight: usize,
     dropped: u64,
-    /// Alerts dropped since the last accepted request.
+    /// The dropped alerts that no accepted request has reported.
     unreported_drops: u64,
+    /// How many of those the request in flight reports. More may be dropped before it is answered.
+    drops_in_flight: u64,
     /// The firing alerts of each rule, by the changes that have left the queue. A webhook's
     /// `status` depends on them.
     firing: BTreeMap<String, BTreeSet<Labels>>,
@@ -145,6 +147,7 @@ impl Outbox for ChangeQueue {
             body = self.encode(&batch);
         }
         self.in_flight = batch.len();
+        self.drops_in_flight = self.unreported_drops;
         Some(body.into_bytes())
     }
 
@@ -160,7 +163,7 @@ impl Outbox for ChangeQueue {
         self.changes += 1;
 
         if accepted {
-            self.unreported_drops = 0;
+            self.unreported_drops -= std::mem::take(&mut self.drops_in_flight);
         } else {
             self.count_dropped(sent);
         }
