@@ -87,3 +87,30 @@ fn describe_failure(status: StatusCode, body: &str) -> String {
         format!("HTTP {status}: {}", words.join(" "))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn the_start_of_a_long_error_is_quoted() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap()).parse().unwrap();
+        let receiver = std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            // The only closing brace ends the request.
+            BufReader::new(&stream).skip_until(b'}').unwrap();
+            let body = "x".repeat(600);
+            let response = format!("HTTP/1.1 400 Bad Request\r\nContent-Length: 600\r\n\r\n{body}");
+            stream.write_all(response.as_bytes()).unwrap();
+        });
+
+        let outcome = HttpPost::to(&Endpoint { url, headers: Vec::new() }, "").send(b"{}");
+        let DeliveryOutcome::Rejected(why) = outcome else { panic!("it was not rejected") };
+        assert_eq!(why, format!("HTTP 400 Bad Request: {}", "x".repeat(500)));
+        receiver.join().unwrap();
+    }
+}
