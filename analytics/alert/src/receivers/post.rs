@@ -1,5 +1,6 @@
 //! Delivers notifications by HTTP POST: to webhooks, Slack, Teams and Alertmanager.
 
+use std::io::Read;
 use std::time::Duration;
 
 use ureq::Agent;
@@ -58,18 +59,15 @@ impl Transport for HttpPost {
         };
 
         let status = response.status();
-        // Reading the body to its end lets the connection be reused.
-        let detail = response
-            .body_mut()
-            .with_config()
-            .limit(MAX_ERROR_BODY_BYTES)
-            .lossy_utf8(true)
-            .read_to_string();
+        // Reading a short body to its end lets the connection be reused. The status alone decides
+        // the outcome, so a body that breaks off is quoted as far as it came.
+        let mut detail = Vec::new();
+        let _ = response.body_mut().as_reader().take(MAX_ERROR_BODY_BYTES).read_to_end(&mut detail);
         if status.is_success() {
             return DeliveryOutcome::Accepted;
         }
 
-        let why = describe_failure(status, &detail.unwrap_or_default());
+        let why = describe_failure(status, &String::from_utf8_lossy(&detail));
         match status.as_u16() {
             // Request Timeout, Too Early, Too Many Requests and the server's own errors may pass.
             408 | 425 | 429 | 500.. => DeliveryOutcome::Retry(why),
