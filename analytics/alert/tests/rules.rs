@@ -181,3 +181,14 @@ fn a_broken_file_is_refused_with_locations() {
         }
     }
 }
+
+#[test]
+fn an_invalid_receiver_does_not_reveal_the_environment() {
+    for send in [
+        "{slack: 'host/${env:PATH}'}",
+        "{email: {smtp: 'host/${env:PATH}', from: a@example.com, to: b@example.com}}",
+    ] {
+        let message = one(&format!("alerts: {{a: {{query: SELECT 1}}}}\nsend: {send}"));
+        assert!(message.contains("`host/${env:PATH}` is not"), "{message}");
+    }
+}
