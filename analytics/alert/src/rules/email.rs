@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use tidewire_yaml::{Fields, Node, Problems, Value};
 use url::Url;
 
-use super::env::expanded_text;
+use super::env::{expanded_text, written_text};
 
 const EXAMPLE: &str = "write `email: {to: ops@example.com, from: tidewire@example.com, smtp: \"smtp://mail.example.com:587\"}`";
 
@@ -161,7 +161,7 @@ fn server(node: &Node, problems: &mut Problems) -> Option<Url> {
     if url.is_none() {
         problems.add(
             &node.span,
-            format!("`{text}` is not an SMTP server"),
+            format!("`{}` is not an SMTP server", written_text(node)),
             "write smtp://HOST:PORT, or smtps://HOST for TLS from the start",
         );
     }

@@ -1,7 +1,7 @@
 //! Expands `${env:NAME}` and `${env:NAME:-DEFAULT}` in the settings of receivers, so that secrets
 //! stay out of the rules file.
 
-use tidewire_yaml::{Node, Problems, Span};
+use tidewire_yaml::{Node, Problems, Span, Value};
 
 /// Reads a scalar and expands its variables. On a mistake, it adds a problem and returns `None`.
 /// `what` names the value in that problem.
@@ -18,6 +18,14 @@ pub(super) fn expanded_text(node: &Node, what: &str, problems: &mut Problems) ->
         rest = after;
     }
     Some(expanded + rest)
+}
+
+/// A scalar with its variables unexpanded, which a message can quote without revealing a secret.
+pub(super) fn written_text(node: &Node) -> &str {
+    match &node.value {
+        Value::Scalar(scalar) => &scalar.text,
+        _ => "",
+    }
 }
 
 /// The value of what stands between `${` and `}`.

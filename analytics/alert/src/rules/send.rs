@@ -8,7 +8,7 @@ use ureq::http::header::{HeaderName, HeaderValue};
 use ureq::http::uri::{Scheme, Uri};
 
 use super::email::{self, EmailSettings};
-use super::env::expanded_text;
+use super::env::{expanded_text, written_text};
 
 /// Where `tidewire serve` listens unless it is told otherwise.
 const DEFAULT_DASHBOARD: &str = "http://127.0.0.1:8080";
@@ -118,7 +118,7 @@ fn headers(node: &Node, problems: &mut Problems) -> Vec<(HeaderName, HeaderValue
 fn url(node: &Node, name: &str, problems: &mut Problems) -> Option<Uri> {
     let text = expanded_text(node, &format!("`{name}`"), problems)?;
     let Some(url) = text.parse().ok().filter(is_http) else {
-        let what = format!("`{text}` is not a valid receiver URL");
+        let what = format!("`{}` is not a valid receiver URL", written_text(node));
         problems.add(&node.span, what, "write a full URL: http://127.0.0.1:9000/hook");
         return None;
     };
