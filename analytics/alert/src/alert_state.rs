@@ -16,7 +16,7 @@ use crate::notification::Notification;
 
 /// The source of an alert: a rule, its failure, or its series that have stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Origin {
+pub(crate) struct AlertOrigin {
     pub rule: String,
     /// The alert reports that the rule cannot be evaluated.
     pub failure: bool,
@@ -25,7 +25,7 @@ pub(crate) struct Origin {
     pub no_data: bool,
 }
 
-impl Origin {
+impl AlertOrigin {
     /// The origin of a rule's own alerts.
     pub fn of(rule: &str) -> Self {
         Self { rule: rule.to_owned(), failure: false, no_data: false }
@@ -42,15 +42,15 @@ pub(crate) struct AlertTiming {
 /// All alerts that are pending or firing, by their labels.
 #[derive(Debug, Default)]
 pub(crate) struct ActiveAlerts {
-    entries: BTreeMap<Labels, Entry>,
+    entries: BTreeMap<Labels, ActiveAlert>,
     /// This is incremented whenever something changes that should survive a restart.
     pub changes: u64,
 }
 
 /// An alert that is pending or firing. The state file holds it under these field names.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Entry {
-    origin: Origin,
+pub(crate) struct ActiveAlert {
+    origin: AlertOrigin,
     /// When its condition was first met.
     since: i64,
     /// When it was last met.
@@ -64,7 +64,7 @@ pub(crate) struct Entry {
     finding: Finding,
 }
 
-impl Entry {
+impl ActiveAlert {
     fn notification(&self, starts: i64, ends: Option<i64>) -> Notification {
         let Finding { labels, annotations, values, place, .. } = self.finding.clone();
         Notification {
@@ -79,7 +79,7 @@ impl ActiveAlerts {
     /// Applies all findings of one origin at `now`. Alerts that fire or resolve go into `out`.
     pub fn step(
         &mut self,
-        origin: &Origin,
+        origin: &AlertOrigin,
         timing: AlertTiming,
         findings: Vec<Finding>,
         now: i64,
@@ -95,7 +95,7 @@ impl ActiveAlerts {
     /// enough.
     fn mark_met(
         &mut self,
-        origin: &Origin,
+        origin: &AlertOrigin,
         timing: AlertTiming,
         finding: Finding,
         now: i64,
@@ -111,7 +111,7 @@ impl ActiveAlerts {
             }
             Vacant(slot) => {
                 self.changes += 1;
-                slot.insert(Entry {
+                slot.insert(ActiveAlert {
                     origin: origin.clone(),
                     since: now,
                     seen: now,
@@ -132,7 +132,7 @@ impl ActiveAlerts {
     /// Ends the origin's alerts that are not marked as met, and clears the marks of the others.
     fn end_unmet(
         &mut self,
-        origin: &Origin,
+        origin: &AlertOrigin,
         timing: AlertTiming,
         now: i64,
         out: &mut Vec<Notification>,
@@ -171,7 +171,7 @@ impl ActiveAlerts {
     }
 
     /// The latest findings of an origin's firing alerts.
-    pub fn firing_of(&self, origin: &Origin) -> impl Iterator<Item = &Finding> {
+    pub fn firing_of(&self, origin: &AlertOrigin) -> impl Iterator<Item = &Finding> {
         self.entries
             .values()
             .filter(move |entry| entry.origin == *origin && entry.fired.is_some())
@@ -182,7 +182,7 @@ impl ActiveAlerts {
     /// were notified.
     pub fn withdraw(
         &mut self,
-        should_end: impl Fn(&Origin, &Finding) -> bool,
+        should_end: impl Fn(&AlertOrigin, &Finding) -> bool,
         reason: &str,
         now: i64,
         out: &mut Vec<Notification>,
@@ -205,14 +205,14 @@ impl ActiveAlerts {
     }
 
     /// A snapshot for [`ActiveAlerts::restore`].
-    pub fn entries(&self) -> Vec<Entry> {
+    pub fn entries(&self) -> Vec<ActiveAlert> {
         self.entries.values().cloned().collect()
     }
 
     /// Resumes from a snapshot. Alerts of rules that no longer exist are withdrawn.
     pub fn restore(
         &mut self,
-        entries: Vec<Entry>,
+        entries: Vec<ActiveAlert>,
         rule_exists: impl Fn(&str) -> bool,
         now: i64,
         out: &mut Vec<Notification>,
@@ -235,7 +235,7 @@ mod tests {
 
     impl Rule {
         fn step(&mut self, now: i64, points: &[&str]) -> Vec<String> {
-            let origin = Origin::of("hot");
+            let origin = AlertOrigin::of("hot");
             let (findings, mut out) = (points.iter().map(|point| hot(point)).collect(), Vec::new());
             self.0.step(&origin, self.1, findings, now, &mut out);
             let describe = |alert: &Notification| {

@@ -15,7 +15,7 @@ use tidewire_types::event::{Anomaly, Incident};
 use crate::alert::Labels;
 use crate::error::AlertError;
 use crate::find::Finding;
-use crate::notification::Place;
+use crate::notification::AlertPlace;
 use crate::result::{Column, ColumnKind, ResultSet};
 
 /// Tracks the open anomalies of a topic.
@@ -242,11 +242,11 @@ pub(crate) fn columns() -> Vec<Column> {
 }
 
 /// Where the anomaly of a finding is. Its chart shows the leading field.
-pub(crate) fn place_of(finding: &Finding) -> Place {
+pub(crate) fn place_of(finding: &Finding) -> AlertPlace {
     let [point, tags, table] = ["point", "tags", "topic"]
         .map(|name| finding.labels.get(name).cloned().unwrap_or_default());
     let fields = finding.values.get("fields").and_then(Value::as_str).unwrap_or_default();
-    Place {
+    AlertPlace {
         machine: format!("{point} {tags}").trim().to_owned(),
         table,
         fields: fields.split_terminator(", ").take(1).map(str::to_owned).collect(),

@@ -19,7 +19,7 @@ use crate::receivers::{Pauses, Receivers};
 use crate::recording::Recording;
 use crate::rules::Rules;
 use crate::silence::Silencer;
-use crate::state::{Saved, StateFile};
+use crate::state::{SavedAlertState, StateFile};
 use crate::status::Status;
 
 /// How long receivers get for their last notifications.
@@ -57,7 +57,7 @@ impl Dispatcher {
         rules: Arc<Rules>,
         recording: Recording,
         pauses: Pauses,
-        state: Option<(StateFile, Saved)>,
+        state: Option<(StateFile, SavedAlertState)>,
     ) -> Result<Self, AlertError> {
         let (file, saved) = state.unzip();
         let saved = saved.unwrap_or_default();
@@ -171,7 +171,7 @@ impl Dispatcher {
         self.saved_version = Some(version);
 
         if let Some(file) = &mut self.file {
-            file.save(&Saved {
+            file.save(&SavedAlertState {
                 alerts: self.evaluator.alert_state.entries(),
                 waiting: self.receivers.waiting(),
                 receivers: Some(self.receivers.keys()),

@@ -13,7 +13,7 @@ use crate::alert::{Labels, NAME_LABEL, SUMMARY};
 use crate::condition::Condition;
 use crate::error::EvaluationError;
 use crate::hold::Evidence;
-use crate::notification::Place;
+use crate::notification::AlertPlace;
 use crate::result::{ColumnKind, ResultSet};
 use crate::rules::{MissingPolicy, Rule};
 use crate::template::format_value;
@@ -28,7 +28,7 @@ pub(crate) struct Finding {
     pub annotations: Labels,
     pub values: Map<String, Value>,
     #[serde(default)]
-    pub place: Place,
+    pub place: AlertPlace,
     /// The time of the last evaluation whose query has returned the row.
     #[serde(default)]
     pub met_at: i64,
@@ -194,7 +194,7 @@ fn finding(
         labels,
         annotations,
         values,
-        place: Place { machine: names.join(" "), ..Place::default() },
+        place: AlertPlace { machine: names.join(" "), ..AlertPlace::default() },
         ..Finding::default()
     }
 }

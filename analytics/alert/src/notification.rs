@@ -16,7 +16,7 @@ pub(crate) struct Notification {
     #[serde(flatten)]
     pub alert: Alert,
     #[serde(default)]
-    pub place: Place,
+    pub place: AlertPlace,
     /// Why the alert has ended, if not because its condition has passed.
     #[serde(default)]
     pub withdrawn: Option<String>,
@@ -24,7 +24,7 @@ pub(crate) struct Notification {
 
 /// Where an alert was found.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Place {
+pub(crate) struct AlertPlace {
     /// The values that name its series. It is empty for an alert about a whole table.
     pub machine: String,
     /// The table that the chart shows. It is empty if the rule reads none.
@@ -49,7 +49,7 @@ impl From<Alert> for Notification {
     }
 }
 
-impl Place {
+impl AlertPlace {
     /// The machine, or else the table.
     pub fn name(&self) -> &str {
         if self.machine.is_empty() { &self.table } else { &self.machine }
@@ -59,7 +59,7 @@ impl Place {
 impl Notification {
     /// The address of its chart in a dashboard, whose own address ends with a slash.
     pub fn chart_url(&self, dashboard: &str) -> String {
-        let Place { table, fields, tags, .. } = &self.place;
+        let AlertPlace { table, fields, tags, .. } = &self.place;
         if table.is_empty() {
             return alerts_url(dashboard);
         }

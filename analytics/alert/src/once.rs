@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::alert::Alert;
-use crate::alert_state::{ActiveAlerts, AlertTiming, Origin};
+use crate::alert_state::{ActiveAlerts, AlertOrigin, AlertTiming};
 use crate::find::{Finding, find};
 use crate::recording::Recording;
 use crate::rules::{RuleSource, Rules};
@@ -38,7 +38,7 @@ fn fire_at_once(rule: &str, findings: Vec<Finding>, now: i64) -> Vec<Alert> {
     // The default timing has no pending period.
     let mut fired = Vec::new();
     ActiveAlerts::default().step(
-        &Origin::of(rule),
+        &AlertOrigin::of(rule),
         AlertTiming::default(),
         findings,
         now,

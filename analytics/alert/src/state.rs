@@ -1,7 +1,7 @@
 //! The state file, which keeps alerts across restarts, so that no notification is repeated or lost.
 //!
-//! It is one JSON object, [`Saved`]. The members with a default may be missing from the file of an
-//! earlier release.
+//! It is one JSON object, [`SavedAlertState`]. The members with a default may be missing from
+//! the file of an earlier release.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, OpenOptions};
@@ -12,16 +12,16 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tidewire_log::files::{OsFiles, sync_parent};
 
-use crate::alert_state::Entry;
+use crate::alert_state::ActiveAlert;
 use crate::error::AlertError;
 use crate::evaluator::WatchedSeries;
 use crate::notification::Notification;
 
 /// The contents of the state file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Saved {
+pub(crate) struct SavedAlertState {
     /// Alerts that are pending or firing.
-    pub alerts: Vec<Entry>,
+    pub alerts: Vec<ActiveAlert>,
     /// Notifications that receivers have not taken yet, by each receiver's key.
     pub waiting: BTreeMap<String, Vec<Notification>>,
     /// The keys of the receivers that know these alerts. Earlier releases did not list them.
@@ -46,13 +46,13 @@ pub(crate) struct StateFile {
 
 impl StateFile {
     /// Opens the file and reads its contents, if it exists.
-    pub fn open(path: &Path) -> Result<(Self, Saved), AlertError> {
+    pub fn open(path: &Path) -> Result<(Self, SavedAlertState), AlertError> {
         let unusable = |reason: String| AlertError::State { path: path.to_owned(), reason };
         let saved = match fs::read(path) {
             Ok(text) => {
                 serde_json::from_slice(&text).map_err(|error| unusable(error.to_string()))?
             }
-            Err(error) if error.kind() == ErrorKind::NotFound => Saved::default(),
+            Err(error) if error.kind() == ErrorKind::NotFound => SavedAlertState::default(),
             Err(error) => return Err(unusable(error.to_string())),
         };
         Ok((Self::at(path), saved))
@@ -64,7 +64,7 @@ impl StateFile {
     }
 
     /// Rewrites the file. A failure does not stop alerting.
-    pub fn save(&mut self, saved: &Saved) {
+    pub fn save(&mut self, saved: &SavedAlertState) {
         let written = self.write(saved);
         if let Err(error) = &written
             && !self.failed
@@ -76,7 +76,7 @@ impl StateFile {
     }
 
     /// Replaces the file atomically.
-    fn write(&self, saved: &Saved) -> std::io::Result<()> {
+    fn write(&self, saved: &SavedAlertState) -> std::io::Result<()> {
         let mut temporary = self.path.clone().into_os_string();
         temporary.push(".new");
         let mut file = OpenOptions::new()
@@ -103,9 +103,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("alerts.json");
         let (mut file, saved) = StateFile::open(&path).unwrap();
-        assert_eq!(saved, Saved::default());
+        assert_eq!(saved, SavedAlertState::default());
         let waiting = BTreeMap::from([("hook".to_owned(), vec![Notification::default()])]);
-        let saved = Saved { waiting, ..Saved::default() };
+        let saved = SavedAlertState { waiting, ..SavedAlertState::default() };
         file.save(&saved);
         assert_eq!(StateFile::open(&path).unwrap().1, saved);
         fs::write(&path, "{}x").unwrap();

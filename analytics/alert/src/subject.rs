@@ -11,7 +11,7 @@ use tidewire_query::{FieldSchema, TableSchema};
 
 use crate::alert::Labels;
 use crate::find::{label_name, label_value};
-use crate::notification::Place;
+use crate::notification::AlertPlace;
 use crate::recording::StoredTable;
 use crate::result::{ColumnKind, ResultSet};
 use crate::rules::{MissingPolicy, QueryLanguage, Rule};
@@ -142,7 +142,7 @@ impl Subject {
     }
 
     /// The machine and the chart of the series with these labels.
-    pub fn place_of(&self, labels: &Labels) -> Place {
+    pub fn place_of(&self, labels: &Labels) -> AlertPlace {
         let series_tags: Vec<(&String, &String)> = self
             .series
             .iter()
@@ -154,7 +154,7 @@ impl Subject {
         tags.retain(|(tag, _)| series_tags.iter().all(|(column, _)| column != tag));
         tags.extend(series_tags);
 
-        Place {
+        AlertPlace {
             machine: Vec::from_iter(tags.iter().map(|(_, value)| value.as_str())).join(" "),
             table: self.table.clone(),
             fields: self.signals.iter().take(MAX_CHART_FIELDS).cloned().collect(),

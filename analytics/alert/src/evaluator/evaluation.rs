@@ -17,12 +17,12 @@ use tidewire_text::duration::saturating_nanos;
 
 use super::{RuleProgress, WatchedSeries};
 use crate::alert::{Labels, NAME_LABEL, RULE_LABEL, SUMMARY};
-use crate::alert_state::{ActiveAlerts, AlertTiming, Origin};
+use crate::alert_state::{ActiveAlerts, AlertOrigin, AlertTiming};
 use crate::anomalies;
 use crate::error::EvaluationError;
 use crate::find::{Finding, MAX_ALERTS_PER_RULE, evidence, find, undefined_placeholder};
 use crate::hold::{Evidence, MissedAlert};
-use crate::notification::{Notification, Place};
+use crate::notification::{AlertPlace, Notification};
 use crate::recording::Recording;
 use crate::reporting::Reporter;
 use crate::result::ResultSet;
@@ -131,7 +131,7 @@ impl Evaluation<'_> {
     }
 
     /// The machine and the chart that a finding's notification names.
-    fn place_of(&self, finding: &Finding, subjects: &WatchedSubjects) -> Place {
+    fn place_of(&self, finding: &Finding, subjects: &WatchedSubjects) -> AlertPlace {
         let Some(subject) = self.subject_of(finding, subjects) else {
             return finding.place.clone();
         };
@@ -153,7 +153,7 @@ impl Evaluation<'_> {
         result: &ResultSet,
         found: &[Finding],
     ) -> Vec<Finding> {
-        let origin = Origin::of(&self.rule.name);
+        let origin = AlertOrigin::of(&self.rule.name);
         let met: BTreeSet<&Labels> = found.iter().map(|finding| &finding.labels).collect();
         // This takes a pass over all rows, and is needed only if an alert was missed.
         let evidence = LazyCell::new(|| evidence(self.rule, result));
@@ -200,7 +200,7 @@ impl Evaluation<'_> {
 
     /// Ends the alerts that report these stopped series, and those that are held for them.
     fn withdraw(&mut self, series: &[Labels], reason: &str) {
-        let should_end = |origin: &Origin, finding: &Finding| {
+        let should_end = |origin: &AlertOrigin, finding: &Finding| {
             let is_held = finding.missed_at.is_some();
             origin.rule == self.rule.name
                 && (origin.no_data || is_held)
@@ -255,7 +255,7 @@ impl Evaluation<'_> {
         // the recorder's own restart.
         let timing =
             AlertTiming { pending_for: saturating_nanos(self.rule.every), keep_firing_for: 0 };
-        let origin = Origin { no_data: true, ..Origin::of(&self.rule.name) };
+        let origin = AlertOrigin { no_data: true, ..AlertOrigin::of(&self.rule.name) };
         self.alerts.step(&origin, timing, findings, self.now, self.out);
     }
 
@@ -267,7 +267,7 @@ impl Evaluation<'_> {
                     pending_for: saturating_nanos(self.rule.pending_for),
                     keep_firing_for: saturating_nanos(self.rule.keep_firing_for),
                 };
-                let origin = Origin::of(&self.rule.name);
+                let origin = AlertOrigin::of(&self.rule.name);
                 self.alerts.step(&origin, timing, findings, self.now, self.out);
                 self.report_failure(None);
             }
@@ -293,7 +293,7 @@ impl Evaluation<'_> {
             Some(summary) => vec![about_rule(rule, FAILURE_ALERT, &Labels::new(), summary)],
             None => Vec::new(),
         };
-        let origin = Origin { failure: true, ..Origin::of(&rule.name) };
+        let origin = AlertOrigin { failure: true, ..AlertOrigin::of(&rule.name) };
         let timing = AlertTiming {
             pending_for: saturating_nanos(FAILURE_PENDING_PERIOD),
             keep_firing_for: 0,

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tidewire_text::duration::saturating_nanos;
 
-use crate::alert_state::{ActiveAlerts, Entry};
+use crate::alert_state::{ActiveAlert, ActiveAlerts};
 use crate::notification::Notification;
 use crate::recording::Recording;
 use crate::reporting::Reporters;
@@ -69,7 +69,7 @@ impl Evaluator {
     /// Takes over alerts and series, as far as their rules still exist.
     pub fn restore(
         &mut self,
-        alerts: Vec<Entry>,
+        alerts: Vec<ActiveAlert>,
         watched: BTreeMap<String, WatchedSeries>,
         now: i64,
         out: &mut Vec<Notification>,

@@ -21,7 +21,7 @@ use crate::receivers::Pauses;
 use crate::recording::Recording;
 use crate::rules::Rules;
 use crate::silence::Silence;
-use crate::state::{Saved, StateFile};
+use crate::state::{SavedAlertState, StateFile};
 
 /// InfluxQL recurses on the caller's thread.
 pub(super) const STACK_BYTES: usize = 16 << 20;
@@ -168,13 +168,13 @@ impl AlertWorker {
 }
 
 /// A damaged state must not keep a database from starting. At worst, alerts are sent again.
-fn open_state(path: &Path) -> (StateFile, Saved) {
+fn open_state(path: &Path) -> (StateFile, SavedAlertState) {
     StateFile::open(path).unwrap_or_else(|_| {
         tracing::warn!(
             "{} is unreadable, so alerts that still fire are sent again",
             path.display()
         );
-        (StateFile::at(path), Saved::default())
+        (StateFile::at(path), SavedAlertState::default())
     })
 }
 

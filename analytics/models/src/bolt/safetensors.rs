@@ -61,12 +61,12 @@ struct SafetensorsHeader {
     #[serde(rename = "__metadata__", default)]
     metadata: BTreeMap<String, String>,
     #[serde(flatten)]
-    tensors: BTreeMap<String, Entry>,
+    tensors: BTreeMap<String, TensorEntry>,
 }
 
 /// The header's description of one tensor.
 #[derive(Clone, Deserialize, Serialize)]
-struct Entry {
+struct TensorEntry {
     dtype: String,
     shape: Vec<usize>,
     /// The start and the end of the tensor's bytes, counted from the end of the header.
@@ -125,7 +125,7 @@ impl Safetensors {
 
     /// The number of values in all tensors.
     pub fn count(&self) -> usize {
-        let size = |entry: &Entry| entry.shape.iter().copied().fold(1, usize::saturating_mul);
+        let size = |entry: &TensorEntry| entry.shape.iter().copied().fold(1, usize::saturating_mul);
         self.header.tensors.values().map(size).fold(0, usize::saturating_add)
     }
 
@@ -198,7 +198,7 @@ impl Safetensors {
         Ok(Self { bytes, data_start: LENGTH_BYTES + json.len(), header })
     }
 
-    fn data(&self, entry: &Entry) -> &[u8] {
+    fn data(&self, entry: &TensorEntry) -> &[u8] {
         let [start, end] = entry.data_offsets;
         &self.bytes[self.data_start..][start..end]
     }

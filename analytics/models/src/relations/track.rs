@@ -20,7 +20,7 @@ pub struct Track {
     pub offset: f32,
     pub calibration: Calibration,
     recent: RecentResiduals,
-    accepted: Option<Accepted>,
+    accepted: Option<AcceptedResiduals>,
     /// The last few residuals have exceeded their limits, and are not back to normal yet.
     #[serde(default)]
     has_strong_fault: bool,
@@ -28,7 +28,7 @@ pub struct Track {
 
 /// A second kind of residuals that is normal for this series, beside that of training.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Accepted {
+struct AcceptedResiduals {
     offset: f32,
     /// A factor on the limits.
     stretch: f32,
@@ -91,6 +91,6 @@ impl Track {
         let (offset, deviation) = self.recent.moments();
         // The offset is known from few rows, and its error adds to that of the statistics.
         let stretch = std::f32::consts::SQRT_2 * (deviation / limits.unit()).max(1.0);
-        self.accepted = Some(Accepted { offset, stretch });
+        self.accepted = Some(AcceptedResiduals { offset, stretch });
     }
 }
