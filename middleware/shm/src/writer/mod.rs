@@ -367,3 +367,37 @@ impl std::fmt::Debug for ShmWriter {
             .finish_non_exhaustive()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ShmDomain, ShmOptions};
+
+    #[test]
+    fn a_wait_for_memory_does_not_shorten_the_blocking_time_of_the_next_write() {
+        let root = tempfile::tempdir().unwrap();
+        let options = ShmOptions { root: Some(root.path().join("shm")), ..ShmOptions::default() };
+        let domain = ShmDomain::join(7, [1; 12], "plant/pump1", &options).unwrap();
+        let mut spec = EndpointSpec::new("counts", "Count", false);
+        let max_blocking_time = tidewire_qos::Duration::from_millis(300);
+        spec.qos.reliability = Reliability::Reliable { max_blocking_time };
+        let mut writer = domain.writer(&spec, Guid([1; 16])).unwrap();
+        let mut reader = domain.reader(&spec, Guid([2; 16])).unwrap();
+        let meta =
+            |sequence| SampleMeta { writer: Guid([1; 16]), sequence, ..SampleMeta::default() };
+        let payload = [0, 1, 0, 0, 42, 0, 0, 0];
+
+        // Once the reader has mapped the publisher, writes take the fast path.
+        for sequence in 1..=3 {
+            writer.send(&meta(sequence), &payload).unwrap();
+            assert!(reader.take().unwrap().is_some());
+        }
+
+        // This write uses up its time as a wait for a chunk does, and finds no queue full.
+        while !writer.backpressure.has_timed_out() {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        writer.send(&meta(4), &payload).unwrap();
+        assert!(!writer.backpressure.has_timed_out());
+    }
+}
