@@ -66,15 +66,6 @@ struct SlowReaderIds {
     missed: Vec<u128>,
 }
 
-/// How full queues affected one sample.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Congestion {
-    /// How many readers missed the sample.
-    pub(crate) timed_out: usize,
-    /// Whether a queue was full, or a reader was still lagging.
-    pub(crate) was_full: bool,
-}
-
 impl Backpressure {
     pub(crate) fn new(limit: Duration, janitor_waker: JanitorWaker) -> Self {
         Self { limit, janitor_waker, slow: Arc::default(), clock: Arc::default() }
@@ -104,8 +95,11 @@ impl Backpressure {
     }
 
     /// Ends a write, so that the next one has the whole blocking time again.
+    #[inline]
     pub(crate) fn reset(&self) {
-        if self.clock.has_waited.swap(false, Ordering::Relaxed) {
+        // Every write comes here. Only the sending thread uses the flag, so it needs no swap.
+        if self.clock.has_waited.load(Ordering::Relaxed) {
+            self.clock.has_waited.store(false, Ordering::Relaxed);
             *self.clock.waits.lock() = BlockedTime::default();
         }
     }
@@ -144,15 +138,15 @@ impl Backpressure {
         BackpressureAction::Retry
     }
 
-    /// Ends one sample. The readers that missed it are the lagging ones from now on.
-    pub(crate) fn finish_sample(&self) -> Congestion {
+    /// Ends one sample, and returns how many readers missed it. Those are lagging from now on.
+    pub(crate) fn finish_sample(&self) -> usize {
         if !self.slow.has_any.load(Ordering::Relaxed) {
-            return Congestion { timed_out: 0, was_full: false };
+            return 0;
         }
         let mut readers = self.slow.readers.lock();
         readers.lagging = std::mem::take(&mut readers.missed);
         self.slow.has_any.store(!readers.lagging.is_empty(), Ordering::Relaxed);
-        Congestion { timed_out: readers.lagging.len(), was_full: true }
+        readers.lagging.len()
     }
 }
 
@@ -184,21 +178,17 @@ mod tests {
         let channel = backpressure.for_another_publisher();
         while waits(&backpressure, A) {}
         assert!(!waits(&backpressure, B), "the first has used up the time");
-        assert_eq!(backpressure.finish_sample(), Congestion { timed_out: 2, was_full: true });
+        assert_eq!(backpressure.finish_sample(), 2);
         assert!(!waits(&channel, A), "so it has for another channel");
-        assert_eq!(channel.finish_sample(), Congestion { timed_out: 1, was_full: true });
+        assert_eq!(channel.finish_sample(), 1);
         backpressure.reset();
         assert!(
             backpressure.decide(&full(A, 0)) == BackpressureAction::DiscardDataAndFail,
             "lagging"
         );
-        assert_eq!(backpressure.finish_sample(), Congestion { timed_out: 1, was_full: true });
-        assert_eq!(
-            backpressure.finish_sample(),
-            Congestion { timed_out: 0, was_full: true },
-            "it took this one"
-        );
-        assert_eq!(backpressure.finish_sample(), Congestion { timed_out: 0, was_full: false });
+        assert_eq!(backpressure.finish_sample(), 1);
+        assert_eq!(backpressure.finish_sample(), 0, "it took this one");
+        assert!(!backpressure.slow.has_any.load(Ordering::Relaxed), "the next takes no lock");
         assert!(waits(&backpressure, A), "the next write may wait again");
     }
 

@@ -28,7 +28,7 @@ use tidewire_transport::dds::HEADER as ENCAPSULATION_BYTES;
 use tidewire_transport::{EndpointSpec, SampleMeta};
 
 use crate::backing::{back_pages, check_space, release_pages};
-use crate::backpressure::{Backpressure, Congestion};
+use crate::backpressure::Backpressure;
 use crate::control::NO_GENERATION;
 use crate::error::ShmError;
 use crate::presence::Channel;
@@ -113,8 +113,6 @@ pub(crate) struct SendOutcome {
     pub(crate) readers: usize,
     /// How many readers missed the sample because their queues stayed full.
     pub(crate) timed_out: usize,
-    /// Whether a queue was full, or a reader was still lagging.
-    pub(crate) was_full: bool,
 }
 
 /// The chunk size of a writer's first publisher, from the size hints of its type.
@@ -395,7 +393,7 @@ impl PublisherPort {
     /// Sends the chunk that was loaned to every reader of the channel.
     pub(crate) fn send(&mut self, meta: &SampleMeta) -> Result<SendOutcome, ShmError> {
         let Some(DraftChunk { len, mut chunk }) = self.draft.take() else {
-            return Ok(SendOutcome { readers: 0, timed_out: 0, was_full: false });
+            return Ok(SendOutcome { readers: 0, timed_out: 0 });
         };
 
         if self.is_successor && self.first_sequence == 0 && !meta.is_history() {
@@ -409,10 +407,10 @@ impl PublisherPort {
         // every byte of it is initialised.
         let sample = unsafe { chunk.assume_init() };
         let result = sample.send();
-        let Congestion { timed_out, was_full } = self.backpressure.finish_sample();
+        let timed_out = self.backpressure.finish_sample();
         match result {
-            Ok(readers) => Ok(SendOutcome { readers, timed_out, was_full }),
-            Err(SendError::UnableToDeliver) => Ok(SendOutcome { readers: 0, timed_out, was_full }),
+            Ok(readers) => Ok(SendOutcome { readers, timed_out }),
+            Err(SendError::UnableToDeliver) => Ok(SendOutcome { readers: 0, timed_out }),
             Err(error) => Err(ShmError::Backend {
                 action: format!("sending on `{}`", self.topic),
                 detail: format!("{error:?}"),

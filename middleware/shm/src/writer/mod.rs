@@ -278,10 +278,9 @@ impl ShmWriter {
             && let Some(port) = &mut self.ports[channel.index()]
             && (port.is_mapped || !channel.is_reliable())
         {
-            let SendOutcome { readers, timed_out, was_full } = port.send(meta)?;
-            if was_full {
-                self.backpressure.reset();
-            }
+            let outcome = port.send(meta);
+            self.backpressure.reset();
+            let SendOutcome { readers, timed_out } = outcome?;
             self.routes.wake();
             port.loan_in_advance(self.reserved_len + PAD_BYTES);
 
