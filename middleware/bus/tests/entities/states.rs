@@ -285,6 +285,27 @@ fn a_key_must_be_known() {
     assert!(matches!(refused, BusError::UnknownKey(topic) if topic == "unknown"));
 }
 
+#[test]
+fn a_cache_computes_the_key_hashes_that_a_local_writer_leaves_out() {
+    let (a, b) = pair(SHM);
+    let topic = tidewire_bus::RawTopic::new("unhashed", Temperature::TYPE_NAME, true);
+    let writer = a.raw_writer(&topic, &everything()).unwrap();
+    let reader = b.cached_reader::<Temperature>("unhashed", &everything()).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    reader.wait_for_writers(1, TIMEOUT).unwrap();
+
+    let written = [temperature(1, 5), temperature(2, 6)];
+    for value in &written {
+        let mut payload = Vec::new();
+        value.encode(Default::default(), &mut payload);
+        writer.write(&payload, 1, None).unwrap();
+    }
+    until("both samples", || reader.read(9, States::ANY).unwrap().len() == 2);
+    for sample in reader.take(9, States::ANY).unwrap() {
+        assert_eq!(sample.info.key, sample.data.unwrap().key_hash());
+    }
+}
+
 /// An undecodable sample is reported once, and affects no other.
 #[test]
 fn a_broken_sample_is_dropped_with_an_error() {
