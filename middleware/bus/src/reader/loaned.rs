@@ -92,7 +92,8 @@ impl<T: PlainCdr> Reader<T> {
                         let backing = LoanBacking::Shm(sample);
                         return Ok(Some(LoanedSample { value, backing, reception_time, reader }));
                     }
-                    self.decoded_copy(reader.info_of(&sample.meta(), reception_time), &sample)?
+                    let meta = reader.keyed_meta(sample.meta(), &sample);
+                    self.decoded_copy(reader.info_of(&meta, reception_time), &sample)?
                 }
                 Some(TakenChange::Queued(queued)) => {
                     if queued.sample.state == InstanceState::Alive
@@ -145,7 +146,10 @@ impl<T> LoanedSample<'_, T> {
     /// Writer, time and instance.
     pub fn info(&self) -> SampleInfo {
         match &self.backing {
-            LoanBacking::Shm(sample) => self.reader.info_of(&sample.meta(), self.reception_time),
+            LoanBacking::Shm(sample) => {
+                let meta = self.reader.keyed_meta(sample.meta(), sample);
+                self.reader.info_of(&meta, self.reception_time)
+            }
             LoanBacking::Queued(queued) => {
                 queued.info(self.reader.participant.point_of(&queued.sample.writer))
             }

@@ -64,8 +64,7 @@ impl ReaderCore {
     pub fn take(&self) -> Result<Option<(SampleInfo, TakenPayload<'_>)>, ReadError> {
         let taken = self.take_as(
             |sample, reception_time, last_point| {
-                let mut meta = sample.meta();
-                meta.key = self.incoming.key_hash(&meta, &sample);
+                let meta = self.keyed_meta(sample.meta(), &sample);
                 (self.cached_info_of(&meta, reception_time, last_point), TakenPayload::Shm(sample))
             },
             |queued, last_point| {
@@ -255,6 +254,14 @@ impl ReaderCore {
     /// Moves received DDS samples into the queue. Returns whether all of them can be taken now.
     pub(super) fn pump(&self) -> bool {
         self.dds.as_ref().is_none_or(DdsReader::pump_all)
+    }
+
+    /// Completes the header of a shared-memory sample with the key hash, which a raw writer may
+    /// have left out.
+    #[inline]
+    pub(super) fn keyed_meta(&self, mut meta: SampleMeta, payload: &[u8]) -> SampleMeta {
+        meta.key = self.incoming.key_hash(&meta, payload);
+        meta
     }
 
     /// The metadata of a shared-memory sample, for the application.

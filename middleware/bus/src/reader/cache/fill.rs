@@ -177,7 +177,7 @@ impl ReaderCore {
     fn take_new_change(&self) -> Result<Option<NewChange>, ReadError> {
         let taken = self.take_as(
             |sample, reception_time, last_point| {
-                let meta = sample.meta();
+                let meta = self.keyed_meta(sample.meta(), &sample);
                 NewChange {
                     info: self.cached_info_of(&meta, reception_time, last_point),
                     payload: sample.into_bytes(),
