@@ -304,4 +304,18 @@ mod tests {
         assert!(a.peek_fired() && a.was_seen() && a.has_fired());
         assert!(a.take_fired() && !a.was_seen() && !a.has_fired());
     }
+
+    #[test]
+    fn a_group_is_kept_while_its_first_reader_is_being_created() {
+        let poll = mio::Poll::new().unwrap();
+        let (sender, _commands) = crossbeam_channel::unbounded();
+        let participant = ParticipantState::new(poll.registry(), sender).unwrap();
+        let not_joined_yet = participant.siblings("speed");
+        assert!(Arc::ptr_eq(&not_joined_yet.0, &participant.siblings("speed").0));
+
+        let group = Arc::downgrade(&not_joined_yet.0);
+        drop(not_joined_yet);
+        participant.siblings("torque");
+        assert!(group.upgrade().is_none(), "an unused group is removed");
+    }
 }
