@@ -67,9 +67,10 @@ impl Siblings {
         notifiers.push(Arc::downgrade(notifier));
     }
 
-    /// Whether all of the readers were dropped.
-    pub fn is_empty(&self) -> bool {
-        self.0.lock().iter().all(|notifier| notifier.strong_count() == 0)
+    /// Whether the group has another handle than this one. Each reader holds one, from before it
+    /// joins until it is dropped.
+    pub fn is_in_use(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
     }
 
     fn is_single(&self) -> bool {

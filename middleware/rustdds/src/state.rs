@@ -127,7 +127,7 @@ impl ParticipantState {
     /// removed on the way.
     pub fn siblings(&self, topic: &str) -> Siblings {
         let mut siblings_by_topic = self.siblings_by_topic.lock();
-        siblings_by_topic.retain(|_, siblings| !siblings.is_empty());
+        siblings_by_topic.retain(|_, siblings| siblings.is_in_use());
         siblings_by_topic.entry(topic.to_owned()).or_default().clone()
     }
 }
