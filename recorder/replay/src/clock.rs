@@ -117,4 +117,32 @@ mod tests {
         assert_eq!(encoded(-1)[4..8], (-1i32).to_le_bytes());
         assert_eq!(encoded(-1)[8..], 999_999_999u32.to_le_bytes());
     }
+
+    fn clock_at(hz: f64) -> ClockPublisher {
+        let participant = Participant::builder()
+            .domain(tidewire_bus::testing::free_domain())
+            .name("replay")
+            .transports(tidewire_bus::Transports { dds: false, shm: true })
+            .build()
+            .unwrap();
+        ClockPublisher::new(&participant, &ReplayOptions::default(), hz, Reach::Bridged).unwrap()
+    }
+
+    #[test]
+    fn the_ticks_of_single_steps_do_not_postpone_the_regular_ones() {
+        let mut clock = clock_at(1.0);
+        let start = clock.next_tick().unwrap();
+        for position in 0..10 {
+            clock.publish(position, start);
+        }
+        assert_eq!(clock.next_tick(), Some(start + Duration::from_secs(1)));
+    }
+
+    #[test]
+    fn a_tiny_frequency_does_not_tick_at_every_poll() {
+        let mut clock = clock_at(1e-30);
+        let start = clock.next_tick().unwrap();
+        clock.publish(0, start);
+        assert!(clock.next_tick().unwrap() > start + Duration::from_secs(3600));
+    }
 }
