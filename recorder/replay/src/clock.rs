@@ -18,6 +18,9 @@ use crate::options::ReplayOptions;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
+/// A century between ticks is as good as never, and can still be added to an `Instant`.
+const MAX_PERIOD: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+
 /// The encapsulation header of little-endian CDR.
 const CDR_LE_HEADER: [u8; 4] = [0, 1, 0, 0];
 
@@ -52,7 +55,7 @@ impl ClockPublisher {
 
         Ok(Self {
             writer: Arc::new(writer),
-            period: Duration::try_from_secs_f64(1.0 / hz).unwrap_or(Duration::MAX),
+            period: Duration::try_from_secs_f64(1.0 / hz).unwrap_or(MAX_PERIOD).min(MAX_PERIOD),
             next_tick: if options.lockstep { None } else { Some(Instant::now()) },
             last_position: None,
         })
@@ -77,12 +80,13 @@ impl ClockPublisher {
     /// Publishes a recorded time, in ns since the Unix epoch.
     pub(crate) fn publish(&mut self, position: i64, now: Instant) {
         self.last_position = Some(position);
-        if let Some(next_tick) = &mut self.next_tick {
-            *next_tick = match next_tick.checked_add(self.period) {
-                Some(on_schedule) if on_schedule > now => on_schedule,
-                // Missed ticks are skipped.
-                _ => now.checked_add(self.period).unwrap_or(now),
-            };
+        // The extra tick of a single step leaves the schedule as it is.
+        if let Some(next_tick) = &mut self.next_tick
+            && *next_tick <= now
+        {
+            let on_schedule = *next_tick + self.period;
+            // Missed ticks are skipped.
+            *next_tick = if on_schedule > now { on_schedule } else { now + self.period };
         }
 
         // A reader with a full queue gets the next tick.
