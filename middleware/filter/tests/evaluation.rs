@@ -118,6 +118,20 @@ fn shipped_types() {
 }
 
 #[test]
+fn a_name_that_is_a_keyword_keeps_its_case() {
+    let idl = "enum Logic { AND, Or }; struct Votes { long Like; long between; };
+        struct T { Logic op; Votes counted; };";
+    let ty = types(idl).get("T").unwrap();
+    let json = json!({"op": "AND", "counted": {"Like": 3, "between": 4}});
+    let expected = [
+        ("op = Logic::AND", true),
+        ("op = Logic::Or", false),
+        ("counted.Like = 3 and counted.between = 4", true),
+    ];
+    check_json(&ty, &json, &expected);
+}
+
+#[test]
 fn all_primitive_types() {
     let idl = "enum E { A, @value(-3) B }; @bit_bound(64) bitmask M { @position(63) TOP, @position(0) LOW };
         struct T { boolean b; octet o; int8 i8; short s; unsigned short us; long l; unsigned long ul;
