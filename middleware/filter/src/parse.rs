@@ -78,19 +78,20 @@ pub(crate) fn value(text: &str) -> Result<Term, Problem> {
     }
 }
 
-struct Parser {
+struct Parser<'text> {
+    text: &'text str,
     /// The tokens with their bytes in the text. The last one is `End`, which is never stepped over.
     tokens: Vec<(Token, Range<usize>)>,
     position: usize,
 }
 
-impl Parser {
-    fn new(text: &str) -> Result<Self, Problem> {
+impl<'text> Parser<'text> {
+    fn new(text: &'text str) -> Result<Self, Problem> {
         if text.len() > MAX_BYTES {
             let message = format!("{} bytes are too long, {MAX_BYTES} are allowed", text.len());
             return Err(Problem::new(MAX_BYTES..MAX_BYTES, message));
         }
-        Ok(Self { tokens: tokens(text)?, position: 0 })
+        Ok(Self { text, tokens: tokens(text)?, position: 0 })
     }
 
     fn peek(&self) -> &Token {
@@ -281,11 +282,10 @@ impl Parser {
     fn word(&mut self) -> Result<String, Problem> {
         let name = match self.peek() {
             Token::Name(name) => name.clone(),
-            Token::And => "and".into(),
-            Token::Or => "or".into(),
-            Token::Not => "not".into(),
-            Token::Like => "like".into(),
-            Token::Between => "between".into(),
+            // Names are case sensitive, but the token of a keyword does not keep its spelling.
+            Token::And | Token::Or | Token::Not | Token::Like | Token::Between => {
+                self.text[self.span()].to_owned()
+            }
             _ => return Err(self.expected("a name")),
         };
         self.advance();
