@@ -36,7 +36,8 @@ fn request_for(interface: &Interface) -> io::Result<libc::ifreq> {
         return Err(io::Error::other("an interface name that is too long"));
     }
     for (target, byte) in request.ifr_name.iter_mut().zip(name) {
-        *target = byte.cast_signed();
+        // `c_char` is signed on x86-64 and unsigned on aarch64.
+        *target = libc::c_char::from_ne_bytes([*byte]);
     }
     Ok(request)
 }
