@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidewire_idl::KeyHash;
-use tidewire_transport::dds::RequestId;
+use tidewire_transport::dds::{DdsWriteError, RequestId};
 
 /// Beyond this backlog, a listener's write times out like any other.
 const MAX_BACKLOG_BYTES: usize = 16 << 20;
@@ -45,36 +45,35 @@ struct BacklogQueue {
     has_thread: bool,
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum PushOutcome {
-    /// The change is queued, and a thread is draining the queue already.
-    Queued,
-    /// The change is queued, and the caller must start a thread that drains the queue.
-    NeedsThread,
-    /// The change was dropped.
-    Full,
-}
-
 impl Backlog {
     pub fn is_empty(&self) -> bool {
         self.len.load(Ordering::Acquire) == 0
     }
 
-    /// Appends a change. An empty backlog takes one of any size.
-    pub fn push(&self, pending: PendingChange) -> PushOutcome {
+    /// Appends a change, and calls `start_thread` unless a thread is draining the queue. An empty
+    /// backlog takes a change of any size.
+    ///
+    /// # Errors
+    /// The backlog is full, or no thread can be started. The change is then not queued.
+    pub fn push(
+        &self,
+        pending: PendingChange,
+        start_thread: impl FnOnce() -> Result<(), DdsWriteError>,
+    ) -> Result<(), DdsWriteError> {
         let mut queue = self.queue.lock();
         if queue.bytes > 0 && queue.bytes + pending.payload.len() > MAX_BACKLOG_BYTES {
-            return PushOutcome::Full;
+            return Err(DdsWriteError::Timeout);
         }
+        if !queue.has_thread {
+            // The new thread waits for the queue's lock, so it finds the change.
+            start_thread()?;
+            queue.has_thread = true;
+        }
+
         queue.bytes += pending.payload.len();
         queue.pending.push_back(pending);
         self.len.store(queue.pending.len(), Ordering::Release);
-
-        if queue.has_thread {
-            return PushOutcome::Queued;
-        }
-        queue.has_thread = true;
-        PushOutcome::NeedsThread
+        Ok(())
     }
 
     /// The oldest change. It stays queued until [`remove_oldest`](Self::remove_oldest), so that a
@@ -119,22 +118,38 @@ mod tests {
         }
     }
 
+    /// Queues a change, and returns whether that has asked for a thread.
+    fn push_starts_thread(backlog: &Backlog, length: usize) -> bool {
+        let mut has_started = false;
+        let start_thread = || {
+            has_started = true;
+            Ok(())
+        };
+        backlog.push(pending(length), start_thread).unwrap();
+        has_started
+    }
+
+    #[test]
+    fn a_thread_that_cannot_start_leaves_nothing_queued_and_is_asked_for_again() {
+        let backlog = Backlog::default();
+        let no_thread = || Err(DdsWriteError::Backend("no thread".into()));
+        assert!(backlog.push(pending(1), no_thread).is_err());
+        assert!(backlog.is_empty());
+        assert!(push_starts_thread(&backlog, 1));
+    }
+
     #[test]
     fn one_thread_at_a_time_is_asked_for_and_none_is_missed() {
         let backlog = Backlog::default();
-        assert_eq!(backlog.push(pending(1)), PushOutcome::NeedsThread);
-        assert_eq!(backlog.push(pending(2)), PushOutcome::Queued);
+        assert!(push_starts_thread(&backlog, 1));
+        assert!(!push_starts_thread(&backlog, 2));
         assert!(!backlog.try_finish_draining());
         for length in [1, 2] {
             assert_eq!(backlog.oldest().unwrap().payload.len(), length);
             backlog.remove_oldest();
         }
         assert!(backlog.try_finish_draining() && backlog.is_empty());
-        assert_eq!(
-            backlog.push(pending(MAX_BACKLOG_BYTES + 1)),
-            PushOutcome::NeedsThread,
-            "one always fits"
-        );
-        assert_eq!(backlog.push(pending(1)), PushOutcome::Full);
+        assert!(push_starts_thread(&backlog, MAX_BACKLOG_BYTES + 1), "one always fits");
+        assert!(matches!(backlog.push(pending(1), || Ok(())), Err(DdsWriteError::Timeout)));
     }
 }

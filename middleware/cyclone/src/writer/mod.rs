@@ -31,8 +31,8 @@ use crate::listener::Listener;
 use crate::participant::ParticipantEntity;
 use crate::serdata::{MAX_REPLY_BYTES, Serdata};
 use crate::{burst, qos, security, sertype};
+use backlog::Backlog;
 pub(crate) use backlog::PendingChange;
-use backlog::{Backlog, PushOutcome};
 pub(crate) use window::{SendWindow, WindowShare};
 
 /// The latest RTPS time, in 2106 (RTPS 2.5, 9.3.2.1), in ns since the Unix epoch.
@@ -342,11 +342,7 @@ impl DdsWriter {
             return core.write(&mut sequence, change);
         }
 
-        match core.backlog.push(change) {
-            PushOutcome::Full => return Err(DdsWriteError::Timeout),
-            PushOutcome::NeedsThread => start_draining(core.clone())?,
-            PushOutcome::Queued => {}
-        }
+        core.backlog.push(change, || start_draining(core.clone()))?;
         // The sequence number of a queued change is not known yet.
         Ok(0)
     }
