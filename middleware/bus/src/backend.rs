@@ -1,4 +1,4 @@
-//! The DDS backend that carries samples between hosts: RustDDS, or Cyclone DDS if it is built in.
+//! The DDS backend that carries samples between hosts: RustDDS or Cyclone DDS.
 //!
 //! [`Backend`] is the public choice between the two. [`DdsParticipant`], [`DdsWriter`] and
 //! [`DdsReader`] wrap the entities of either, so that the rest of the bus has one interface. With
@@ -21,6 +21,9 @@ use tidewire_transport::{EndpointSpec, Prefix};
 
 use crate::error::BusError;
 
+#[cfg(all(tidewire_no_rustdds, not(feature = "cyclone")))]
+compile_error!("`--cfg tidewire_no_rustdds` leaves no DDS backend: enable the feature `cyclone`");
+
 /// The DDS implementation that a participant uses.
 ///
 /// ```
@@ -32,10 +35,11 @@ use crate::error::BusError;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Backend {
-    /// RustDDS: pure Rust, always built in.
-    #[default]
+    /// RustDDS: pure Rust, and the default unless it is [left out](crate#leaving-out-rustdds).
+    #[cfg_attr(not(tidewire_no_rustdds), default)]
     RustDds,
     /// Cyclone DDS, in builds with the cargo feature `cyclone`.
+    #[cfg_attr(tidewire_no_rustdds, default)]
     Cyclone,
 }
 
@@ -68,8 +72,19 @@ impl Backend {
     /// Whether this build includes the backend.
     pub const fn is_built_in(self) -> bool {
         match self {
-            Self::RustDds => true,
+            Self::RustDds => cfg!(not(tidewire_no_rustdds)),
             Self::Cyclone => cfg!(feature = "cyclone"),
+        }
+    }
+
+    /// What a user can do if this build lacks the backend.
+    pub(crate) const fn remedy_if_missing(self) -> &'static str {
+        match self {
+            Self::RustDds => "build without `--cfg tidewire_no_rustdds`, or use cyclone",
+            Self::Cyclone => {
+                "build with `--features cyclone` (it needs cmake, a C++ compiler and OpenSSL's \
+                 headers), or use rustdds"
+            }
         }
     }
 
@@ -97,6 +112,7 @@ impl FromStr for Backend {
 macro_rules! with_backend {
     ($wrapper:expr, $backend:ident => $body:expr) => {
         match $wrapper {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds($backend) => $body,
             #[cfg(feature = "cyclone")]
             Self::Cyclone($backend) => $body,
@@ -107,6 +123,7 @@ macro_rules! with_backend {
 /// A participant of either backend.
 #[derive(Clone)]
 pub(crate) enum DdsParticipant {
+    #[cfg(not(tidewire_no_rustdds))]
     RustDds(tidewire_dds::DdsParticipant),
     #[cfg(feature = "cyclone")]
     Cyclone(tidewire_cyclone::DdsParticipant),
@@ -121,7 +138,10 @@ impl DdsParticipant {
         range: Option<DiscoveryRange>,
     ) -> Result<Self, BusError> {
         match backend {
+            #[cfg(not(tidewire_no_rustdds))]
             Backend::RustDds => Ok(Self::RustDds(tidewire_dds::DdsParticipant::start(options)?)),
+            #[cfg(tidewire_no_rustdds)]
+            Backend::RustDds => Err(BusError::NotBuiltIn(backend)),
             #[cfg(feature = "cyclone")]
             Backend::Cyclone => {
                 Ok(Self::Cyclone(tidewire_cyclone::DdsParticipant::start_in(options, range)?))
@@ -133,6 +153,7 @@ impl DdsParticipant {
 
     pub fn backend(&self) -> Backend {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => Backend::RustDds,
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => Backend::Cyclone,
@@ -146,6 +167,7 @@ impl DdsParticipant {
     /// Asserts the MANUAL_BY_PARTICIPANT writers. RustDDS has no such writers.
     pub fn assert_liveliness(&self) {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => {}
             #[cfg(feature = "cyclone")]
             Self::Cyclone(dds) => dds.assert_liveliness(),
@@ -160,9 +182,10 @@ impl DdsParticipant {
     /// Lets waiting threads fetch samples from RustDDS themselves. Cyclone DDS pushes its samples.
     pub fn set_waiters(&self, waiters: Weak<dyn Waiters>) {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(dds) => dds.set_waiters(waiters),
             #[cfg(feature = "cyclone")]
-            Self::Cyclone(_) => {}
+            Self::Cyclone(_) => drop(waiters),
         }
     }
 
@@ -170,6 +193,7 @@ impl DdsParticipant {
     /// [`poll_after_wait`](Self::poll_after_wait).
     pub fn is_polled_by_waiters(&self) -> bool {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => true,
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => false,
@@ -178,6 +202,7 @@ impl DdsParticipant {
 
     pub fn poll_before_wait(&self) {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(dds) => dds.poll_before_wait(),
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => {}
@@ -186,6 +211,7 @@ impl DdsParticipant {
 
     pub fn poll_after_wait(&self) {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(dds) => dds.poll_after_wait(),
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => {}
@@ -206,6 +232,7 @@ impl DdsParticipant {
     /// durable reader are not losses.
     pub fn trims_history(&self) -> bool {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => false,
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => true,
@@ -216,6 +243,7 @@ impl DdsParticipant {
     /// receives.
     pub fn may_press(&self, writer: &Guid) -> bool {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => {
                 let _ = writer;
                 false
@@ -228,6 +256,7 @@ impl DdsParticipant {
     /// Whether the backend supports [`type_of`](Self::type_of).
     pub fn reads_types(&self) -> bool {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => false,
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => true,
@@ -238,6 +267,7 @@ impl DdsParticipant {
     #[cfg_attr(not(feature = "cyclone"), allow(unused_variables))]
     pub fn refuses_type(&self, writer: &Guid, reader: &Guid, timeout: Duration) -> bool {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => false,
             #[cfg(feature = "cyclone")]
             Self::Cyclone(dds) => dds.refuses_type(writer, reader, timeout) == Some(true),
@@ -247,6 +277,7 @@ impl DdsParticipant {
     /// Asks for the type that `endpoint` announces, and waits up to `timeout` for it.
     pub fn type_of(&self, endpoint: &Guid, timeout: Duration) -> Result<TypeDescriptor, DdsError> {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => {
                 let _ = (endpoint, timeout);
                 Err(DdsError::Unsupported {
@@ -267,6 +298,7 @@ impl DdsParticipant {
 
     pub fn writer(&self, spec: &EndpointSpec) -> Result<DdsWriter, DdsError> {
         Ok(match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(dds) => DdsWriter::RustDds(dds.writer(spec)?),
             #[cfg(feature = "cyclone")]
             Self::Cyclone(dds) => DdsWriter::Cyclone(dds.writer(spec)?),
@@ -275,6 +307,7 @@ impl DdsParticipant {
 
     pub fn reader(&self, spec: &EndpointSpec, sink: Arc<dyn Sink>) -> Result<DdsReader, DdsError> {
         Ok(match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(dds) => DdsReader::RustDds(dds.reader(spec, sink)?),
             #[cfg(feature = "cyclone")]
             Self::Cyclone(dds) => DdsReader::Cyclone(dds.reader(spec, sink)?),
@@ -286,6 +319,7 @@ impl DdsParticipant {
 /// less than an indirection per write.
 #[cfg_attr(feature = "cyclone", allow(clippy::large_enum_variant))]
 pub(crate) enum DdsWriter {
+    #[cfg(not(tidewire_no_rustdds))]
     RustDds(tidewire_dds::DdsWriter),
     #[cfg(feature = "cyclone")]
     Cyclone(tidewire_cyclone::DdsWriter),
@@ -338,7 +372,9 @@ impl DdsWriter {
         dispose: bool,
     ) -> Result<(), DdsWriteError> {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(dds) if dispose => dds.dispose(key_payload, key, time),
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => Err(DdsWriteError::Unregister),
             #[cfg(feature = "cyclone")]
             Self::Cyclone(dds) => dds.unregister(key_payload, key, time, dispose),
@@ -348,6 +384,7 @@ impl DdsWriter {
     /// Asserts a writer of MANUAL liveliness. RustDDS has no such writers.
     pub fn assert_liveliness(&self) -> Result<(), DdsWriteError> {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => Ok(()),
             #[cfg(feature = "cyclone")]
             Self::Cyclone(dds) => dds.assert_liveliness(),
@@ -361,6 +398,7 @@ impl DdsWriter {
 
 /// A reader of either backend. It delivers its samples to a [`Sink`].
 pub(crate) enum DdsReader {
+    #[cfg(not(tidewire_no_rustdds))]
     RustDds(tidewire_dds::DdsReader),
     #[cfg(feature = "cyclone")]
     Cyclone(tidewire_cyclone::DdsReader),
@@ -385,6 +423,7 @@ impl DdsReader {
     /// Whether the reader needs [`pump`](Self::pump). Cyclone DDS delivers on its own thread.
     pub fn needs_polling(&self) -> bool {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(_) => true,
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => false,
@@ -394,6 +433,7 @@ impl DdsReader {
     /// Like `pump`, but also finds samples for which RustDDS sent no notification.
     pub fn pump_all(&self) -> bool {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(dds) => dds.pump_all(),
             #[cfg(feature = "cyclone")]
             Self::Cyclone(dds) => dds.pump(),
@@ -403,9 +443,12 @@ impl DdsReader {
     /// Tells RustDDS whether the reader has a listener, which must be called for every arrival.
     pub fn set_called(&self, called: bool) {
         match self {
+            #[cfg(not(tidewire_no_rustdds))]
             Self::RustDds(dds) => dds.set_called(called),
             #[cfg(feature = "cyclone")]
-            Self::Cyclone(_) => {}
+            Self::Cyclone(_) => {
+                let _ = called;
+            }
         }
     }
 

@@ -35,11 +35,7 @@ pub enum BusError {
     )]
     Backend(String),
     /// A DDS backend that this build lacks.
-    #[error(
-        "this build has no {name} backend: build with `--features {name}` (it needs cmake, a C++ \
-         compiler and OpenSSL's headers), or use rustdds",
-        name = .0.name()
-    )]
+    #[error("this build has no {name} backend: {remedy}", name = .0.name(), remedy = .0.remedy_if_missing())]
     NotBuiltIn(Backend),
     /// The shared-memory transport failed.
     #[error(transparent)]

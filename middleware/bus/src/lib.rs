@@ -27,6 +27,34 @@
 //! `Temperature` is a built-in type. For a type of your own, describe it in IDL and let
 //! [`tidewire_idl::codegen`] generate the struct in a build script, as `examples/own-type` does.
 //! [`RawWriter`] and [`RawReader`] carry encoded samples whose type the program does not know.
+//!
+//! # RustDDS and two functions of glibc
+//!
+//! RustDDS has no hooks into its event loop. So on Linux with glibc, this crate brings its own
+//! definitions of two functions, which the linker prefers to glibc's. On RustDDS's threads:
+//!
+//! - `epoll_wait` reports an interruption (EINTR) as "no events". RustDDS would otherwise stop
+//!   receiving for good when the process is suspended and resumed.
+//! - `recvmsg` passes the fragments of large samples to Tidewire's reassembly, which bounds their
+//!   memory.
+//!
+//! Every call in the same executable or library reaches them, whichever backend is in use. On other
+//! threads they are the plain system calls: unlike glibc's, they are no cancellation points, and
+//! `LD_PRELOAD` does not intercept them. Other shared libraries keep calling glibc.
+//!
+//! # Leaving out RustDDS
+//!
+//! A program that enables the feature `cyclone` can build without RustDDS and both replacements:
+//!
+//! ```toml
+//! # .cargo/config.toml
+//! [build]
+//! rustflags = ["--cfg", "tidewire_no_rustdds"]
+//! rustdocflags = ["--cfg", "tidewire_no_rustdds"]
+//! ```
+//!
+//! [`Backend::Cyclone`] is then the default, and asking for RustDDS gives [`BusError::NotBuiltIn`].
+//! The variable `RUSTFLAGS` overrides that file, so repeat the flag wherever you set it.
 
 mod backend;
 mod deadline;
