@@ -11,14 +11,14 @@
 //! client authors.
 //!
 //! ```
-//! use tidewire_ingress::{IngressOptions, Rung};
+//! use tidewire_ingress::{IngressOptions, ReceiveMethod};
 //!
 //! let options: IngressOptions = serde_json::from_str(
 //!     r#"{"listen": ["unix:///run/tidewire/in.sock", "line+udp://239.255.7.1:8089"],
 //!         "gids": [27], "mode": "660", "rung": "busy-poll"}"#,
 //! )?;
 //! options.check()?;
-//! assert_eq!(options.rung, Rung::BusyPoll);
+//! assert_eq!(options.rung, ReceiveMethod::BusyPoll);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
@@ -46,7 +46,10 @@ mod unix;
 pub use endpoint::{Endpoint, Format, Transport};
 pub use error::{IngressError, Reason, Reject};
 pub use intake::LineSink;
-pub use options::{IngressOptions, Precision, Rung};
+#[doc(hidden)]
+#[deprecated(note = "use `ReceiveMethod`")]
+pub use options::ReceiveMethod as Rung;
+pub use options::{IngressOptions, Precision, ReceiveMethod};
 pub use run::{Outputs, run, run_with_mqtt};
 pub use running::Running;
 pub use stats::{EndpointReport, EndpointStats, IngressStats, TopicCount};

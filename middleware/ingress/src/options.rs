@@ -59,7 +59,7 @@ pub(crate) const PLAUSIBLE_TIMES: std::ops::Range<i64> =
 /// The methods of receiving UDP, the fastest first. The options call them *rungs*.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Rung {
+pub enum ReceiveMethod {
     /// The fastest that works.
     #[default]
     Auto,
@@ -108,7 +108,7 @@ pub struct IngressOptions {
     /// Participants that must read a new topic before its first sample is written, by name.
     pub wait_for: Vec<String>,
     /// UDP: the receive method.
-    pub rung: Rung,
+    pub rung: ReceiveMethod,
     /// UDP: network interface, for groups and AF_XDP. Empty: the one that has the address.
     pub udp_interface: String,
     /// UDP: the accepted senders, such as `10.1.0.0/16`. Empty: all.
@@ -133,7 +133,7 @@ impl Default for IngressOptions {
             point_tag: "point".into(),
             precision: Precision::Ns,
             wait_for: Vec::new(),
-            rung: Rung::Auto,
+            rung: ReceiveMethod::Auto,
             udp_interface: String::new(),
             sources: Vec::new(),
         }

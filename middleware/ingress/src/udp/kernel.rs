@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::socket::dropped_datagrams;
-use super::{Datagram, ReceiveMethod};
+use super::{Datagram, DatagramSource};
 
 /// The largest payload of UDP over IPv4: 65,535 bytes less both headers.
 const MAX_DATAGRAM_BYTES: usize = 65_507;
@@ -52,7 +52,7 @@ impl BlockingReceiver {
     }
 }
 
-impl ReceiveMethod for BlockingReceiver {
+impl DatagramSource for BlockingReceiver {
     fn receive(
         &mut self,
         timeout: Duration,
@@ -173,7 +173,7 @@ impl BatchReceiver {
     }
 }
 
-impl ReceiveMethod for BatchReceiver {
+impl DatagramSource for BatchReceiver {
     fn receive(
         &mut self,
         timeout: Duration,

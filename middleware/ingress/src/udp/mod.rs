@@ -7,11 +7,12 @@
 //! ```
 //! use std::net::UdpSocket;
 //! use std::time::Duration;
-//! use tidewire_ingress::{Rung, udp::{self, UdpOptions}};
+//! use tidewire_ingress::{ReceiveMethod, udp::{self, UdpOptions}};
 //!
-//! let options = UdpOptions { rung: Rung::BusyPoll, ..UdpOptions::at("127.0.0.1:0".parse()?) };
+//! let address = "127.0.0.1:0".parse()?;
+//! let options = UdpOptions { rung: ReceiveMethod::BusyPoll, ..UdpOptions::at(address) };
 //! let mut receiver = udp::open(&options)?;
-//! assert_eq!(receiver.rung(), Rung::BusyPoll);
+//! assert_eq!(receiver.receive_method(), ReceiveMethod::BusyPoll);
 //! UdpSocket::bind("127.0.0.1:0")?.send_to(b"hello", receiver.address())?;
 //! let mut got: Vec<u8> = Vec::new();
 //! while got.is_empty() {
@@ -31,7 +32,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
 use std::time::Duration;
 
-use crate::{IngressError, IngressOptions, Rung};
+use crate::{IngressError, IngressOptions, ReceiveMethod};
 
 use interface::Interface;
 use kernel::{BatchReceiver, BlockingReceiver};
@@ -48,13 +49,13 @@ pub struct UdpOptions {
     /// The name of the network interface. If it is empty, the one that has the address is used.
     pub interface: String,
     /// The receive method.
-    pub rung: Rung,
+    pub rung: ReceiveMethod,
 }
 
 impl UdpOptions {
     /// Options for `address`, with the fastest receive method.
     pub fn at(address: SocketAddrV4) -> Self {
-        Self { address, interface: String::new(), rung: Rung::Auto }
+        Self { address, interface: String::new(), rung: ReceiveMethod::Auto }
     }
 
     pub(crate) fn new(address: SocketAddrV4, options: &IngressOptions) -> Self {
@@ -77,7 +78,7 @@ pub struct Datagram<'a> {
 }
 
 /// One way to get datagrams from the kernel.
-trait ReceiveMethod: Send {
+trait DatagramSource: Send {
     /// Calls `take` for each received datagram, waiting at most `timeout` for the first. Returns
     /// their number.
     fn receive(
@@ -95,16 +96,22 @@ trait ReceiveMethod: Send {
 
 /// An open UDP port.
 pub struct Receiver {
-    method: Box<dyn ReceiveMethod>,
-    rung: Rung,
+    source: Box<dyn DatagramSource>,
+    method: ReceiveMethod,
     description: String,
     address: SocketAddrV4,
 }
 
 impl Receiver {
     /// The receive method in use.
-    pub fn rung(&self) -> Rung {
-        self.rung
+    pub fn receive_method(&self) -> ReceiveMethod {
+        self.method
+    }
+
+    /// The former name of [`receive_method`](Self::receive_method).
+    #[doc(hidden)]
+    pub fn rung(&self) -> ReceiveMethod {
+        self.receive_method()
     }
 
     /// A description of the receive method, with the reasons why no faster one works.
@@ -126,17 +133,17 @@ impl Receiver {
         timeout: Duration,
         mut take: impl FnMut(Datagram<'_>),
     ) -> io::Result<usize> {
-        self.method.receive(timeout, &mut take)
+        self.source.receive(timeout, &mut take)
     }
 
     /// Datagrams the kernel has dropped because we were too slow.
     pub fn dropped(&self) -> u64 {
-        self.method.dropped()
+        self.source.dropped()
     }
 
     /// Datagrams with wrong checksums, where we and not the kernel check them.
     pub fn damaged(&self) -> u64 {
-        self.method.damaged()
+        self.source.damaged()
     }
 }
 
@@ -154,30 +161,35 @@ pub fn open(options: &UdpOptions) -> Result<Receiver, IngressError> {
     // Each entry names a faster method and why it does not work.
     let mut skipped = Vec::new();
     for mode in [XdpMode::Native, XdpMode::Generic] {
-        let is_demanded = options.rung == mode.rung();
-        if !is_demanded && options.rung != Rung::Auto {
+        let is_demanded = options.rung == mode.receive_method();
+        if !is_demanded && options.rung != ReceiveMethod::Auto {
             continue;
         }
         match attach_xdp(&socket, options, interface.as_ref(), mode) {
             Ok(attachment) => {
                 let description = describe(attachment.description(), &skipped);
-                let method = Box::new(XdpReceiver::new(attachment, socket));
-                return Ok(Receiver { method, rung: mode.rung(), description, address });
+                let source = Box::new(XdpReceiver::new(attachment, socket));
+                return Ok(Receiver {
+                    source,
+                    method: mode.receive_method(),
+                    description,
+                    address,
+                });
             }
             Err(error) if is_demanded => return Err(failed(mode.name())(error)),
             Err(error) => skipped.push(format!("{}: {error}", mode.name())),
         }
     }
 
-    if options.rung == Rung::Blocking {
-        let method = Box::new(BlockingReceiver::new(socket).map_err(failed("SO_RCVTIMEO"))?);
+    if options.rung == ReceiveMethod::Blocking {
+        let source = Box::new(BlockingReceiver::new(socket).map_err(failed("SO_RCVTIMEO"))?);
         let description = "blocking recv".into();
-        return Ok(Receiver { method, rung: Rung::Blocking, description, address });
+        return Ok(Receiver { source, method: ReceiveMethod::Blocking, description, address });
     }
 
-    let method = Box::new(BatchReceiver::new(socket));
+    let source = Box::new(BatchReceiver::new(socket));
     let description = describe("busy-poll recvmmsg".into(), &skipped);
-    Ok(Receiver { method, rung: Rung::BusyPoll, description, address })
+    Ok(Receiver { source, method: ReceiveMethod::BusyPoll, description, address })
 }
 
 fn describe(method: String, skipped: &[String]) -> String {
@@ -194,7 +206,8 @@ fn attach_xdp(
     let Some(interface) = interface else {
         return Err(io::Error::other("name the interface (udp_interface)"));
     };
-    if options.rung == Rung::Auto && interface.addresses.iter().any(Ipv4Addr::is_loopback) {
+    if options.rung == ReceiveMethod::Auto && interface.addresses.iter().any(Ipv4Addr::is_loopback)
+    {
         return Err(io::Error::other("not worth it on loopback"));
     }
 

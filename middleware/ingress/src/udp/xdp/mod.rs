@@ -23,8 +23,8 @@ use rustix::net::sockopt::socket_error;
 use super::interface::Interface;
 use super::kernel::{self, BatchReceiver, SPIN_TIME};
 use super::socket::local_address;
-use super::{Datagram, ReceiveMethod};
-use crate::Rung;
+use super::{Datagram, DatagramSource};
+use crate::ReceiveMethod;
 use socket::XdpSocket;
 
 // These flags of linux/if_link.h tell where the program runs.
@@ -57,10 +57,10 @@ pub(super) enum XdpMode {
 }
 
 impl XdpMode {
-    pub fn rung(self) -> Rung {
+    pub fn receive_method(self) -> ReceiveMethod {
         match self {
-            Self::Native => Rung::XdpNative,
-            Self::Generic => Rung::XdpGeneric,
+            Self::Native => ReceiveMethod::XdpNative,
+            Self::Generic => ReceiveMethod::XdpGeneric,
         }
     }
 
@@ -195,7 +195,7 @@ impl XdpReceiver {
     }
 }
 
-impl ReceiveMethod for XdpReceiver {
+impl DatagramSource for XdpReceiver {
     fn receive(
         &mut self,
         timeout: Duration,
