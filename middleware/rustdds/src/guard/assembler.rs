@@ -34,7 +34,7 @@ pub(super) struct Label(usize);
 
 /// A word of the machine's scratch memory.
 #[derive(Clone, Copy)]
-pub(super) struct Slot(pub u32);
+pub(super) struct ScratchSlot(pub u32);
 
 /// How much of the datagram a load takes, in network byte order.
 #[derive(Clone, Copy)]
@@ -110,11 +110,11 @@ impl Assembler {
         self.emit(BPF_LD | BPF_IMM, value);
     }
 
-    pub fn load_slot(&mut self, slot: Slot) {
+    pub fn load_slot(&mut self, slot: ScratchSlot) {
         self.emit(BPF_LD | BPF_MEM, slot.0);
     }
 
-    pub fn store_slot(&mut self, slot: Slot) {
+    pub fn store_slot(&mut self, slot: ScratchSlot) {
         self.emit(BPF_ST, slot.0);
     }
 

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use tidewire_transport::Prefix;
 
-use super::assembler::{Assembler, Condition, Instruction, Label, LoadSize, Slot, Verdict};
+use super::assembler::{Assembler, Condition, Instruction, Label, LoadSize, ScratchSlot, Verdict};
 use crate::submessage::{DATA_FRAG, HEARTBEAT, INFO_SRC, INFO_TS, NACK_FRAG, PAD};
 
 /// A socket filter on UDP sees the datagram with its header.
@@ -55,13 +55,13 @@ const SUBMESSAGES_PER_GROUP: usize = 4;
 const SENDERS_PER_GROUP: usize = 40;
 
 /// Whether fragments may come: 1 if the message's sender is known, else 0.
-const KNOWN_SLOT: Slot = Slot(0);
+const KNOWN_SLOT: ScratchSlot = ScratchSlot(0);
 /// The first word of the submessage at the index.
-const HEADER_SLOT: Slot = Slot(1);
+const HEADER_SLOT: ScratchSlot = ScratchSlot(1);
 /// The sender's GUID prefix.
-const SENDER_SLOTS: [Slot; 3] = [Slot(2), Slot(3), Slot(4)];
+const SENDER_SLOTS: [ScratchSlot; 3] = [ScratchSlot(2), ScratchSlot(3), ScratchSlot(4)];
 /// The first fragment that a NACK_FRAG requests, as it stands in the message.
-const REQUESTED_SLOT: Slot = Slot(5);
+const REQUESTED_SLOT: ScratchSlot = ScratchSlot(5);
 
 /// The labels of the nearest instructions that end the program.
 #[derive(Clone, Copy)]

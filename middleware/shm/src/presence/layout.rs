@@ -1,7 +1,7 @@
 //! The layout of a presence file, in which a participant describes itself to the others on its
 //! host.
 //!
-//! After a header, the file has a [`Slot`] for each reader or writer, and an [`Annex`] with the
+//! After a header, the file has a [`EndpointSlot`] for each reader or writer, and an [`Annex`] with the
 //! variable-length data of each slot. Only the owner writes them. Peers read them without a lock,
 //! and check afterwards that the slot was not reused meanwhile.
 //!
@@ -44,7 +44,7 @@ pub(crate) struct PresenceFile {
     /// All used slots are below this index.
     pub(crate) slots_used: AtomicU32,
     pub(crate) assertions: LivelinessAssertions,
-    pub(crate) slots: [Slot; SLOTS],
+    pub(crate) slots: [EndpointSlot; SLOTS],
     /// The annex of each slot, by index.
     pub(crate) annexes: [Annex; SLOTS],
 }
@@ -64,16 +64,16 @@ pub(crate) struct LivelinessAssertions {
 // atomics change.
 unsafe impl SharedLayout for PresenceFile {}
 
-/// The lower half of `Slot::state` holds the endpoint kind.
+/// The lower half of `EndpointSlot::state` holds the endpoint kind.
 const KIND_BITS: u32 = 16;
 const KIND_MASK: u32 = (1 << KIND_BITS) - 1;
-/// Adding this to `Slot::state` counts one claim.
+/// Adding this to `EndpointSlot::state` counts one claim.
 const ONE_CLAIM: u32 = 1 << KIND_BITS;
 
 /// One endpoint of the participant. Slots share no cache line, since a reader writes
 /// `drained_epoch` often.
 #[repr(C, align(64))]
-pub(crate) struct Slot {
+pub(crate) struct EndpointSlot {
     /// Lower half: the endpoint kind, or 0 if free. Upper half: how often the slot was claimed.
     /// Written last on claiming, and first on freeing.
     state: AtomicU32,
@@ -110,7 +110,7 @@ pub(crate) struct EndpointDescription {
     pub(crate) endpoint_qos: EndpointQos,
 }
 
-impl Slot {
+impl EndpointSlot {
     /// The endpoint's kind and topic hash; `None` if the slot is free.
     pub(crate) fn kind_and_topic(&self) -> Option<(EndpointKind, u128)> {
         self.read_consistently(|kind| {
@@ -249,8 +249,8 @@ mod tests {
     use super::super::channel::Channel;
     use super::*;
 
-    fn slot() -> Slot {
-        Slot {
+    fn slot() -> EndpointSlot {
+        EndpointSlot {
             state: 0.into(),
             drained_epoch: 0.into(),
             topic_hash: [0.into(), 0.into()],

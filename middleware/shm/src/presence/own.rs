@@ -20,7 +20,7 @@ use tidewire_transport::Prefix;
 
 use super::annex::{Annex, EncodedAnnex};
 use super::layout::{
-    LivelinessAssertions, MAGIC, NAME_MAX, PresenceFile, SLOTS, Slot, SlotEntry, VERSION,
+    EndpointSlot, LivelinessAssertions, MAGIC, NAME_MAX, PresenceFile, SLOTS, SlotEntry, VERSION,
 };
 use super::peer::Peer;
 use super::types::AnnouncedTypes;
@@ -147,13 +147,17 @@ impl OwnPresence {
 
         // The search ends at the first slot that was never used, at the latest.
         let used = file.slots_used.load(Ordering::Relaxed) as usize;
-        self.allocate(offset_of!(PresenceFile, slots), (used + 1).min(SLOTS) * size_of::<Slot>())?;
-        let index = file.slots.iter().position(Slot::is_free).ok_or_else(|| ShmError::Limit {
-            what: "the endpoint slots",
-            of: self.name.clone(),
-            limit: SLOTS,
-            instead: "participants",
-        })?;
+        self.allocate(
+            offset_of!(PresenceFile, slots),
+            (used + 1).min(SLOTS) * size_of::<EndpointSlot>(),
+        )?;
+        let index =
+            file.slots.iter().position(EndpointSlot::is_free).ok_or_else(|| ShmError::Limit {
+                what: "the endpoint slots",
+                of: self.name.clone(),
+                limit: SLOTS,
+                instead: "participants",
+            })?;
         let annex_offset = offset_of!(PresenceFile, annexes) + index * size_of::<Annex>();
         self.allocate(annex_offset, size_of::<Annex>())?;
 
@@ -221,7 +225,7 @@ pub(crate) struct SlotGuard {
 }
 
 impl SlotGuard {
-    pub(crate) fn slot(&self) -> &Slot {
+    pub(crate) fn slot(&self) -> &EndpointSlot {
         &self.peer.file().slots[self.index]
     }
 }

@@ -15,7 +15,7 @@ use tidewire_transport::Prefix;
 use super::channel::EndpointKind;
 use super::endpoint_qos::EndpointQos;
 use super::layout::{
-    EndpointDescription, LivelinessAssertions, MAGIC, PresenceFile, SLOTS, Slot, VERSION,
+    EndpointDescription, EndpointSlot, LivelinessAssertions, MAGIC, PresenceFile, SLOTS, VERSION,
 };
 use crate::error::ShmError;
 use crate::map::Mapping;
@@ -79,7 +79,7 @@ impl Peer {
     }
 
     /// The slots that were ever used.
-    pub(crate) fn slots(&self) -> &[Slot] {
+    pub(crate) fn slots(&self) -> &[EndpointSlot] {
         let used = self.file().slots_used.load(Ordering::Acquire) as usize;
         &self.file().slots[..used.min(SLOTS)]
     }
