@@ -60,24 +60,30 @@ impl Host {
     /// # Errors
     /// The program cannot start, or fails. The error includes what it wrote to standard error.
     pub fn command(&self, program: &str, args: &str) -> Result<(), String> {
+        self.run_program(program, args).map_err(|error| error.to_string())
+    }
+
+    fn run_program(&self, program: &str, args: &str) -> Result<(), HostError> {
         let line = format!("{program} {args}");
         let mut command = Command::new(program);
         command.args(args.split(' '));
 
-        let output =
-            self.run(move || command.output()).map_err(|error| format!("{line}: {error}"))?;
+        let output = self
+            .run(move || command.output())
+            .map_err(|error| HostError::Start { line: line.clone(), error })?;
         if !output.status.success() {
-            return Err(format!("{line}: {}", String::from_utf8_lossy(&output.stderr).trim()));
+            let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+            return Err(HostError::Failed { line, stderr });
         }
         Ok(())
     }
 
-    fn ip(&self, args: &str) -> Result<(), String> {
-        self.command("ip", args)
+    fn ip(&self, args: &str) -> Result<(), HostError> {
+        self.run_program("ip", args)
     }
 
     /// Gives a link its address, brings it up and routes multicast over it.
-    fn configure_link(&self, link: &str, address: &str) -> Result<(), String> {
+    fn configure_link(&self, link: &str, address: &str) -> Result<(), HostError> {
         self.ip(&format!("addr add {address} dev {link}"))?;
         self.ip(&format!("link set {link} up multicast on"))?;
         self.ip(&format!("route add 224.0.0.0/4 dev {link}"))
@@ -90,6 +96,10 @@ enum HostError {
     ThreadEnded,
     #[error("no network namespace ({0}); it takes root")]
     NoNamespace(std::io::Error),
+    #[error("{line}: {error}")]
+    Start { line: String, error: std::io::Error },
+    #[error("{line}: {stderr}")]
+    Failed { line: String, stderr: String },
 }
 
 /// Moves the calling thread into a new network namespace, and returns the path that names it.
@@ -122,8 +132,12 @@ impl Pair {
     /// # Errors
     /// Namespaces are not permitted, or `ip` (package iproute2) is missing.
     pub fn new() -> Result<Self, String> {
-        let here = Host::new().map_err(|error| error.to_string())?;
-        let there = Host::new().map_err(|error| error.to_string())?;
+        Self::create().map_err(|error| error.to_string())
+    }
+
+    fn create() -> Result<Self, HostError> {
+        let here = Host::new()?;
+        let there = Host::new()?;
         here.ip("link set lo up")?;
         there.ip("link set lo up")?;
 
