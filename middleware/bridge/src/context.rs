@@ -120,7 +120,7 @@ impl BridgeContext {
         }
     }
 
-    /// SyncRounds all logs. Only one thread may call it at a time.
+    /// Syncs all logs. Only one thread may call it at a time.
     pub fn sync(&self) -> Result<(), Error> {
         self.store.check_folder()?;
         let round = self.syncs.begun.fetch_add(1, Ordering::SeqCst) + 1;
