@@ -74,4 +74,6 @@ pub use error::ClusterError;
 pub use gossip::Gossip;
 pub use options::{ClusterOptions, Extensions, WantedSharding};
 pub use raft::repair::verify;
+#[doc(hidden)]
+pub use rpc::fuzzing;
 pub use shards::ShardClient;

@@ -79,6 +79,8 @@ pub use boards::check_board;
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use error::ServerError;
+#[doc(hidden)]
+pub use foxglove::fuzzing;
 pub use metrics::{Metric, MetricSource};
 pub use options::ServerOptions;
 pub use server::{Listener, Server};

@@ -8,6 +8,7 @@
 //! releases share: unknown fields are ignored, and an unknown request gets an error response.
 
 mod frame;
+pub mod fuzzing;
 mod groups;
 mod handshake;
 mod peer;

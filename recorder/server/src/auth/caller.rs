@@ -44,7 +44,7 @@ impl Caller {
         }
     }
 
-    #[cfg(test)]
+    /// A caller with every permission, for tests and fuzzing.
     pub(crate) fn admin() -> Self {
         Self { scope: Arc::new(Scope::all()), token: None }
     }

@@ -4,6 +4,7 @@
 //! Each client has a thread that reads the store, and hands frames to its connection through a
 //! short queue. So a slow client slows its own playback, and misses live samples.
 
+pub mod fuzzing;
 mod live;
 mod playback;
 mod protocol;
