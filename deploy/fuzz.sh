@@ -1,32 +1,74 @@
 #!/usr/bin/env bash
-# Fuzzes each target of tests/fuzz for some seconds: deploy/fuzz.sh SECONDS [TARGET...]
+# Fuzzes each target of tests/fuzz for some seconds: deploy/fuzz.sh [--quick] SECONDS [TARGET...]
 #
-# Uses LLVM's SanitizerCoverage, which stable Rust supports, and no address sanitizer, which it does not. The decoders are safe
-# Rust, and the allocator of tests/fuzz limits memory.
+# By default every crate is built anew and instrumented, so that coverage also guides libFuzzer
+# through the decoders of dependencies, such as RustDDS. With --quick only our crates are, and the
+# dependencies are those that the tests have built.
+#
+# Uses LLVM's SanitizerCoverage, which stable Rust supports, and no address sanitizer, which it does
+# not. The decoders are safe Rust, and the allocator of tests/fuzz limits memory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+quick=
+if [[ ${1:-} == --quick ]]; then
+    quick=1
+    shift
+fi
 seconds=${1:-60}
 shift || true
-target=$(rustc -vV | sed -n 's/^host: //p')
 dir=${TIDEWIRE_FUZZ_DIR:-$HOME/.cache/tidewire/fuzz}
-export CARGO_TARGET_DIR=${TIDEWIRE_FUZZ_TARGET_DIR:-$dir/target}
-if (($# == 0)); then
-    mapfile -t targets < <(cd tests/fuzz/libfuzzer/fuzz_targets && basename -s .rs -- *.rs)
-else
-    targets=("$@")
-fi
+fuzzer=$dir/tidewire-fuzzer
 
 command -v c++ >/dev/null || { echo "fuzz.sh: libFuzzer is C++: apt-get install g++" >&2; exit 1; }
 
-# As cargo-fuzz passes them.
-coverage="--cfg fuzzing -Cpasses=sancov-module -Ccodegen-units=1"
+# These are the flags that cargo-fuzz passes. They need the profile's single codegen unit.
+coverage="--cfg fuzzing -Cpasses=sancov-module"
 for flag in level=4 inline-8bit-counters pc-table trace-compares; do
     coverage+=" -Cllvm-args=-sanitizer-coverage-$flag"
 done
-# The versions the workspace is locked to, plus libFuzzer.
-cp Cargo.lock tests/fuzz/libfuzzer/Cargo.lock
-RUSTFLAGS="$coverage" ${CARGO:-cargo} build --release --target "$target" \
-    --manifest-path tests/fuzz/libfuzzer/Cargo.toml --bins
+
+build() {
+    ${CARGO:-cargo} build --locked --profile demo -p tidewire-fuzz \
+        --features tidewire-fuzz/libfuzzer --bin tidewire-fuzzer "$@"
+}
+
+instrument_all_crates() {
+    local host
+    host=$(rustc -vV | sed -n 's/^host: //p')
+    export CARGO_TARGET_DIR=${TIDEWIRE_FUZZ_TARGET_DIR:-$dir/target}
+    # An explicit --target keeps the flags away from build scripts, which do not link libFuzzer.
+    # RustDDS runs without checks, as it is shipped.
+    RUSTFLAGS=$coverage build --target "$host" \
+        --config 'profile.demo.debug="line-tables-only"' --config profile.demo.strip=false \
+        --config=profile.demo.{debug-assertions,overflow-checks}=true \
+        --config=profile.demo.package.rustdds.{debug-assertions,overflow-checks}=false
+    install -D "$CARGO_TARGET_DIR/$host/demo/tidewire-fuzzer" "$fuzzer"
+}
+
+# Prints the tests' wrapper of rustc, with a line in front that adds the instrumentation. Build
+# scripts and their dependencies must not get it; Cargo compiles them without `codegen-units=1`.
+print_wrapper() {
+    echo '#!/usr/bin/env bash'
+    echo "[[ \" \$* \" != *' codegen-units=1 '* ]] || set -- \"\$@\" $coverage"
+    cat deploy/test-rustc.sh
+}
+
+instrument_our_crates() {
+    local wrapper
+    export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$HOME/.cache/tidewire/target}
+    # Cargo keys the builds of our crates by the wrapper's path, so those of the tests are kept.
+    wrapper=$CARGO_TARGET_DIR/fuzz-rustc-$(print_wrapper | sha256sum | cut -c1-8)
+    [[ -e $wrapper ]] || install -D <(print_wrapper) "$wrapper"
+    RUSTC_WORKSPACE_WRAPPER=$wrapper build -p tidewire-unify
+    install -D "$CARGO_TARGET_DIR/demo/tidewire-fuzzer" "$fuzzer"
+}
+
+if [[ $quick ]]; then instrument_our_crates; else instrument_all_crates; fi
+
+# At each start, libFuzzer warns that there is no sanitizer.
+names=$(env -u TIDEWIRE_FUZZ_TARGET "$fuzzer" 2>/dev/null)
+targets=("$@")
+(($#)) || mapfile -t targets <<<"$names"
 
 # Fuzzed datagrams stay in a private network namespace, where that is permitted.
 alone=()
@@ -37,21 +79,23 @@ fi
 
 failed=0
 for name in "${targets[@]}"; do
-    binary=$CARGO_TARGET_DIR/$target/release/$name
-    [ -x "$binary" ] || { echo "fuzz.sh: no target $name" >&2; exit 2; }
+    export TIDEWIRE_FUZZ_TARGET=$name
     corpus=$dir/corpus/$name
     found=$dir/found/$name
     seeds=$dir/seeds/$name
-    mkdir -p "$corpus" "$found" "$seeds"
-    TIDEWIRE_FUZZ_SEEDS=$seeds "$binary" 2>/dev/null
+    log=$dir/$name.log
+    TIDEWIRE_FUZZ_SEEDS=$seeds "$fuzzer" 2>"$log" || { cat "$log" >&2; exit 2; }
+    mkdir -p "$corpus" "$found"
     mv "$seeds/words" "$dir/seeds/$name.dict"
     words=()
     [ ! -s "$dir/seeds/$name.dict" ] || words=(-dict="$dir/seeds/$name.dict")
     echo "== $name: $seconds s"
-    log=$dir/$name.log
-    # Long inputs are slow and find nothing that shorter ones do not.
-    if nice -n 10 "${alone[@]}" "$binary" -max_total_time="$seconds" -timeout=20 -rss_limit_mb=3072 \
-        -max_len=8192 -print_final_stats=1 "${words[@]}" \
+    # Long inputs are slow and find nothing that shorter ones do not. But libFuzzer cuts seeds to
+    # this length too.
+    longest_seed=$(stat -c %s "$seeds"/* | sort -n | tail -n 1)
+    max_len=$((longest_seed > 8192 ? longest_seed : 8192))
+    if nice -n 10 "${alone[@]}" "$fuzzer" -max_total_time="$seconds" -timeout=20 -rss_limit_mb=3072 \
+        -max_len="$max_len" -print_final_stats=1 "${words[@]}" \
         -artifact_prefix="$found/" "$corpus" "$seeds" >"$log" 2>&1; then
         grep -E 'DONE|average_exec_per_sec|peak_rss' "$log" | sed 's/^/   /'
     else

@@ -1,4 +1,5 @@
-//! Compressed files, ZIP archives and Excel workbooks.
+//! Fuzzes the import of compressed files, ZIP archives and Excel workbooks. A workbook is a ZIP
+//! archive of XML files, its *parts*.
 
 use std::io::{Cursor, Read, Write};
 
@@ -39,21 +40,23 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 /// Imports a workbook with one part replaced. Its checksums are valid, so that the XML is reached.
 pub fn sheet(data: &[u8]) {
-    let Some((first, xml)) = data.split_first() else { return };
-    let replaced = PARTS[usize::from(*first) % PARTS.len()];
+    let Some((selector, xml)) = data.split_first() else { return };
+    let replaced = PARTS[usize::from(*selector) % PARTS.len()];
+
     let options = SimpleFileOptions::default().compression_method(CompressionMethod::STORE);
     let mut book = ZipWriter::new(Cursor::new(Vec::new()));
-    for (name, own) in parts() {
+    for (name, original) in parts() {
         book.start_file(&name, options).expect("it is in memory");
-        book.write_all(if name == replaced { xml } else { &own }).expect("it is in memory");
+        book.write_all(if name == replaced { xml } else { &original }).expect("it is in memory");
     }
     files::run(book.finish().expect("it is in memory").get_ref());
 }
 
+/// Returns each replaceable part as it is, behind the byte that selects it.
 pub fn sheets() -> Vec<Vec<u8>> {
     let seed = |(name, xml): (String, Vec<u8>)| {
-        let first = PARTS.iter().position(|part| *part == name)? as u8;
-        Some([vec![first], xml].concat())
+        let selector = PARTS.iter().position(|part| *part == name)? as u8;
+        Some([vec![selector], xml].concat())
     };
     parts().into_iter().filter_map(seed).collect()
 }
@@ -61,7 +64,8 @@ pub fn sheets() -> Vec<Vec<u8>> {
 fn parts() -> Vec<(String, Vec<u8>)> {
     let mut book = ZipArchive::new(Cursor::new(WORKBOOK)).expect("it is valid");
     let part = |index| {
-        let (mut part, mut xml) = (book.by_index(index).ok()?, Vec::new());
+        let mut part = book.by_index(index).ok()?;
+        let mut xml = Vec::new();
         part.read_to_end(&mut xml).ok()?;
         Some((part.name().ok()?.into_owned(), xml))
     };

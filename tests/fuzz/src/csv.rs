@@ -1,4 +1,4 @@
-//! CSV files.
+//! Fuzzes the reader of CSV files, which guesses their layout and the format of their times.
 
 use tidewire_csv::{Options, Table};
 
@@ -6,35 +6,36 @@ use crate::memory::bounded;
 
 /// Either every counted row is returned in time order, or the input is rejected with a message.
 pub fn run(data: &[u8]) {
-    // The first byte selects the options.
-    let options = match data.first() {
-        Some(b'\x01') => Options { time_format: "day-first".into(), ..Options::default() },
-        Some(b'\x02') => {
-            Options { decimal: ",".into(), time: vec!["1".into()], ..Options::default() }
-        }
-        Some(b'\x03') => Options { encoding: "windows-1252".into(), ..Options::default() },
-        Some(b'\x04') => {
-            Options { zone: "+05:30".into(), separator: ";".into(), ..Options::default() }
-        }
-        Some(b'\x05') => Options { zone: "Europe/Berlin".into(), ..Options::default() },
-        Some(b'\x06') => {
-            Options { time: ["1", "2", "3"].map(Into::into).into(), ..Options::default() }
-        }
-        _ => Options::default(),
-    };
-    let text = if matches!(data.first(), Some(1..=6)) { &data[1..] } else { data };
+    let (options, text) = split_options(data);
     bounded(data.len(), || match Table::parse("fuzz.csv".as_ref(), text, &options) {
         Ok(table) => {
-            let (mut count, mut last) = (0, i64::MIN);
+            let mut count = 0;
+            let mut last_time = i64::MIN;
             for row in table.rows().expect("it was read before") {
                 let row = row.expect("it was read before");
-                assert!(row.time_ns >= last && row.cells.len() == table.columns().len());
-                (count, last) = (count + 1, row.time_ns);
+                assert!(row.time_ns >= last_time && row.cells.len() == table.columns().len());
+                count += 1;
+                last_time = row.time_ns;
             }
             assert_eq!(count, table.count());
         }
         Err(error) => assert!(!error.to_string().is_empty()),
     });
+}
+
+/// A first byte from 1 to 6 selects options, and is not part of the file.
+fn split_options(data: &[u8]) -> (Options, &[u8]) {
+    let defaults = Options::default();
+    let options = match data.first() {
+        Some(1) => Options { time_format: "day-first".into(), ..defaults },
+        Some(2) => Options { decimal: ",".into(), time: vec!["1".into()], ..defaults },
+        Some(3) => Options { encoding: "windows-1252".into(), ..defaults },
+        Some(4) => Options { zone: "+05:30".into(), separator: ";".into(), ..defaults },
+        Some(5) => Options { zone: "Europe/Berlin".into(), ..defaults },
+        Some(6) => Options { time: ["1", "2", "3"].map(Into::into).into(), ..defaults },
+        _ => return (defaults, data),
+    };
+    (options, &data[1..])
 }
 
 pub const WORDS: &[&str] = &[

@@ -1,4 +1,5 @@
-//! File import: MCAP, ROS bags, Parquet, Arrow, MDF 4 and Rerun.
+//! Fuzzes the import of files: MCAP, ROS bags, Parquet, Arrow, MDF 4 and Rerun. The importer tells
+//! the format from the content, so targets for other formats use [`run`] with their own seeds.
 
 use tidewire_files::{Job, TempSpace, import_all};
 use tidewire_store::{Store, StoreOptions};
@@ -6,10 +7,10 @@ use tidewire_store::{Store, StoreOptions};
 /// A file is imported or rejected with a message, and the recording stays usable.
 pub fn run(data: &[u8]) {
     crate::memory::allow_lengths_of_32_bits();
-    // In memory, where a sync costs nothing.
-    let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a folder");
+    let dir = crate::fixtures::temporary_folder();
     let file = dir.path().join("file");
     std::fs::write(&file, data).expect("the directory is writable");
+
     let store = Store::open(dir.path().join("run"), StoreOptions::default()).expect("it is new");
     let job = Job {
         store: &store,
@@ -19,6 +20,7 @@ pub fn run(data: &[u8]) {
         space: &TempSpace::new(dir.path().to_owned()),
     };
     let report = import_all(&file, &job, None, &mut |_, _| {});
+
     assert!(!report.parts.is_empty());
     for error in report.parts.into_iter().filter_map(|part| part.result.err()) {
         assert_ne!(error.to_string(), "");

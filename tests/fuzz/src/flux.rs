@@ -1,4 +1,4 @@
-//! Flux queries.
+//! Fuzzes the parser and the interpreter of Flux, which reads its data by InfluxQL statements.
 
 use tidewire_flux::{FluxError, Request, execute};
 use tidewire_influxql::result::{QueryResult, Series};
@@ -18,6 +18,7 @@ pub fn run(data: &[u8]) {
             Request::new(&*text)
         }
     };
+
     let pumps = Pumps::new();
     let options =
         Options { now: 60_000_000_000, most_rows: 2000, most_bytes: 1 << 20, ..Options::default() };
@@ -30,6 +31,7 @@ pub fn run(data: &[u8]) {
             _ => ask_influxql(statement, &pumps, &options),
         }
     };
+
     bounded(data.len(), || {
         if let Err(FluxError::Invalid { line: line @ 1.., column, message, .. }) =
             execute(&request, &options, &mut ask, &mut Vec::new())

@@ -1,9 +1,10 @@
-//! Every write format of the server: rows and errors must not depend on how the input is chunked.
+//! Fuzzes the server's write formats as streams: rows and errors must not depend on how the input
+//! is cut into chunks.
 
 use std::sync::Arc;
 
 use tidewire_points::{
-    CsvOptions, Format, Heads, Report, Target, json as points, prometheus as read,
+    CsvOptions, Format, Heads, Report, Target, json as points, prometheus::read_request,
 };
 use tidewire_table::Batch;
 
@@ -15,32 +16,38 @@ use crate::random::Dice;
 mod rows;
 
 /// Parses the input whole and in chunks. State cached by the first pass must not change the result.
-fn both(format: &Format, bytes: &[u8]) -> (Vec<String>, Report) {
-    let (heads, registry) = (Heads::default(), Arc::default());
-    let len = bytes.len();
-    let whole = bounded(len, || rows::read_all(format, &registry, &heads, bytes, || len));
-    assert_eq!(whole.1.to_string().is_empty(), whole.1.refused == 0);
-    let mut dice = Input::new(bytes);
-    let max = 1 + dice.below(200);
-    let cut = || 1 + dice.below(max);
-    let (heads, registry) = (Heads::default(), Arc::default());
-    let pieces = bounded(len, || rows::read_all(format, &registry, &heads, bytes, cut));
-    assert_eq!(pieces, whole, "in pieces, and whole");
-    // The column types are fixed by now, so numbers may be converted.
-    let again = rows::read_all(format, &registry, &heads, bytes, || len).1;
-    assert_eq!((again.taken, again.refused), (whole.1.taken, whole.1.refused));
+fn read_whole_and_chunked(format: &Format, bytes: &[u8]) -> (Vec<String>, Report) {
+    let length = bytes.len();
+    let whole = bounded(length, || {
+        rows::read_all(format, &Arc::default(), &Heads::default(), bytes, || length)
+    });
+    let (_, report) = &whole;
+    assert_eq!(report.to_string().is_empty(), report.refused == 0);
+
+    let mut choices = Input::new(bytes);
+    let max_chunk = 1 + choices.below(200);
+    let next_chunk = || 1 + choices.below(max_chunk);
+    let heads = Heads::default();
+    let registry = Arc::default();
+    let chunked = bounded(length, || rows::read_all(format, &registry, &heads, bytes, next_chunk));
+    assert_eq!(chunked, whole, "in pieces, and whole");
+
+    // The column types are fixed by now, so numbers may be converted. Only the counts must agree.
+    let (_, cached) = rows::read_all(format, &registry, &heads, bytes, || length);
+    assert_eq!((cached.taken, cached.refused), (report.taken, report.refused));
     whole
 }
 
+/// The stream's reader also agrees with the one for whole documents.
 pub fn json(data: &[u8]) {
-    let (rows, report) = both(&Format::Json, data);
+    let (rows, report) = read_whole_and_chunked(&Format::Json, data);
     let mut batch = Batch::new(Arc::default());
     let target = Target { now: rows::NOW, ..Target::default() };
     if let Ok(count) = points::read(data, &mut batch, &target) {
         // This accepts older data points than a server does.
-        let all = rows::shown(batch);
+        let document_rows = rows::shown(batch);
         assert_eq!(report.taken + report.refused, count as u64, "{report}");
-        assert!(report.refused > 0 || rows == all, "{rows:?}\n{all:?}");
+        assert!(report.refused > 0 || rows == document_rows, "{rows:?}\n{document_rows:?}");
     }
 }
 
@@ -54,20 +61,21 @@ pub fn csv(data: &[u8]) {
         _ => {}
     }
     let text = if matches!(data.first(), Some(1..=3)) { &data[1..] } else { data };
-    both(&Format::Csv(options), text);
+    read_whole_and_chunked(&Format::Csv(options), text);
 }
 
 pub fn protobuf(data: &[u8]) {
-    both(&Format::Protobuf, data);
+    read_whole_and_chunked(&Format::Protobuf, data);
 }
 
 pub fn prometheus(data: &[u8]) {
-    both(&Format::Prometheus, data);
-    if let Err(error) = bounded(data.len(), || read::read_request(data)) {
+    read_whole_and_chunked(&Format::Prometheus, data);
+    if let Err(error) = bounded(data.len(), || read_request(data)) {
         assert!(!error.to_string().is_empty());
     }
 }
 
+/// Returns single documents, several on a line each, and two behind a byte order mark.
 pub fn documents() -> Vec<Vec<u8>> {
     let mut texts = crate::points::documents();
     texts.push(texts.join(&b'\n'));

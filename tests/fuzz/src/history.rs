@@ -1,4 +1,4 @@
-//! Messages of a durability service.
+//! Fuzzes the messages in which a durability service sends earlier samples to a late reader.
 
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 use tidewire_transport::history::{Message, read};
@@ -18,19 +18,25 @@ pub fn run(data: &[u8]) {
         message.push(&sample, expires);
         samples.push((sample, expires));
     }
-    let last = samples.len() % 2 == 1;
-    let mut bytes = message.finish(last);
-    let (read_last, found) = read(&bytes.clone().into()).expect("our own");
-    assert_eq!((read_last, found.len()), (last, samples.len()));
-    for ((found, until), (sample, expires)) in found.iter().zip(&samples) {
+
+    let is_last = samples.len() % 2 == 1;
+    let mut bytes = message.finish(is_last);
+    let (decoded_is_last, decoded) = read(&bytes.clone().into()).expect("our own");
+    assert_eq!((decoded_is_last, decoded.len()), (is_last, samples.len()));
+    for ((decoded, decoded_expiry), (sample, expires)) in decoded.iter().zip(&samples) {
         let info = &sample.info;
-        assert_eq!((found.writer, found.key, found.state), (info.writer, info.key, info.state));
-        assert_eq!((found.sequence, found.source_time), (info.sequence, info.source_time));
-        assert_eq!((&found.payload, until), (&sample.payload, expires));
+        assert_eq!(
+            (decoded.writer, decoded.key, decoded.state),
+            (info.writer, info.key, info.state)
+        );
+        assert_eq!((decoded.sequence, decoded.source_time), (info.sequence, info.source_time));
+        assert_eq!((&decoded.payload, decoded_expiry), (&sample.payload, expires));
     }
+
+    // Each round overwrites a byte, and then cuts off a third.
     for _ in 0..4 {
-        let at = (data.len() * 31 + bytes.len() * 7) % bytes.len();
-        bytes[at] = data.first().copied().unwrap_or(0xff);
+        let offset = (data.len() * 31 + bytes.len() * 7) % bytes.len();
+        bytes[offset] = data.first().copied().unwrap_or(0xff);
         bounded(bytes.len(), || read(&bytes.clone().into()));
         bytes.truncate(bytes.len() - bytes.len() / 3);
     }

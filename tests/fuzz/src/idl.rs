@@ -1,11 +1,11 @@
-//! IDL and ROS 2 messages.
+//! Fuzzes the parsers of type definitions: IDL, and the messages of ROS 2.
 
 use tidewire_idl::{Codec, Columns, KeyReader, TypeRegistry};
 
 use crate::memory::bounded;
 
-/// Parses IDL, or a ROS 2 message, service or action if the input starts with `#msg`, `#srv` or `#action`. Errors must have a
-/// position.
+/// Parses IDL, or a ROS 2 message, service or action if the input starts with `#msg`, `#srv` or
+/// `#action`. Errors must have a position.
 pub fn run(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     // The result must not depend on local files.
@@ -14,15 +14,20 @@ pub fn run(data: &[u8]) {
         [("#msg", "p/msg/M.msg"), ("#srv", "p/srv/S.srv"), ("#action", "p/action/A.action")];
     let name = names.iter().find(|(start, _)| text.starts_with(start));
     let name = name.map_or("fuzz.idl", |(_, name)| name);
+
     bounded(data.len(), || {
         let mut types = TypeRegistry::new();
         if let Err(error) = types.add_str(name, &text) {
             assert!(!error.to_string().is_empty());
-            for d in error.diagnostics() {
-                assert!(d.line > 0 && d.column > 0 && d.length > 0, "{error}");
+            for diagnostic in error.diagnostics() {
+                assert!(
+                    diagnostic.line > 0 && diagnostic.column > 0 && diagnostic.length > 0,
+                    "{error}"
+                );
             }
             return;
         }
+
         for name in types.names() {
             let Some(ty) = types.get(&name) else { panic!("`{name}` is listed and missing") };
             if let Ok(codec) = Codec::new(&ty) {

@@ -1,4 +1,5 @@
-//! Data of InfluxDB: exports, annotated CSV, and the answers of a server that is copied.
+//! Fuzzes the migration from InfluxDB. Exports and annotated CSV are files, so only their seeds are
+//! here. [`copy`] plays a server whose data is copied.
 
 use std::cell::RefCell;
 use std::io::Read;
@@ -76,9 +77,9 @@ pub fn answers() -> Vec<Vec<u8>> {
 }
 
 /// Answers each query with the next piece of the input.
-struct Script<'a>(RefCell<std::vec::IntoIter<&'a [u8]>>);
+struct ScriptedServer<'a>(RefCell<std::vec::IntoIter<&'a [u8]>>);
 
-impl Source for Script<'_> {
+impl Source for ScriptedServer<'_> {
     fn query(&self, _: &str, _: &str, _: usize) -> Result<Box<dyn Read + '_>, CopyError> {
         Ok(Box::new(self.0.borrow_mut().next().unwrap_or_default()))
     }
@@ -91,11 +92,12 @@ impl Source for Script<'_> {
 /// A copy ends with a report or a message, and the recording stays usable.
 pub fn copy(data: &[u8]) {
     let answers: Vec<&[u8]> = data.split(|byte| *byte == 0x1e).collect();
-    let source = Script(RefCell::new(answers.into_iter()));
+    let source = ScriptedServer(RefCell::new(answers.into_iter()));
     let Ok(plan) = Plan::of(&source, &Selection::default()) else { return };
-    let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a folder");
+
+    let dir = crate::fixtures::temporary_folder();
     let store = Store::open(dir.path(), StoreOptions::default()).expect("it is new");
     let error = plan.copy((&source, "server"), &store, &mut |_| {}).err();
-    assert_ne!(error.map(|it| it.to_string()).as_deref(), Some(""));
+    assert_ne!(error.map(|error| error.to_string()).as_deref(), Some(""));
     store.close().expect("no answer harms a recording");
 }

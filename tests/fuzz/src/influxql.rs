@@ -1,4 +1,4 @@
-//! InfluxQL statements.
+//! Fuzzes the parser and the executor of InfluxQL, on a small table in memory.
 
 use tidewire_influxql::{
     Cells, Chunk, Column, Field, FieldType, Options, Scan, Source, SourceError, Table, Take, parse,
@@ -95,6 +95,7 @@ impl Table for &Pumps {
         let on: Vec<bool> = seconds.iter().map(|second| second % 5 > 0).collect();
         let total: Vec<u64> = seconds.iter().map(|second| u64::MAX - *second as u64).collect();
         let turns: Vec<i64> = seconds.iter().map(|second| i64::MIN + second).collect();
+
         let cells = [
             Cells::Float(&flow),
             Cells::String(&notes),
@@ -102,6 +103,7 @@ impl Table for &Pumps {
             Cells::Unsigned(&total),
             Cells::Integer(&turns),
         ];
+        // Every fifth row has no values.
         let column = |field: &usize| Column { cells: cells[*field], valid: Some(&on) };
         let columns: Vec<Column<'_>> = scan.fields.iter().map(column).collect();
         for series in scan.series {

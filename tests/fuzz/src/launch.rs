@@ -1,4 +1,4 @@
-//! Launch files.
+//! Fuzzes the parser of launch files, with one made-up kind of node.
 
 use tidewire_graph::{KindSchema, Options, ParamSpec, ParamType, TopicHint, parse};
 
@@ -17,6 +17,7 @@ pub fn run(data: &[u8]) {
         writes: vec![TopicHint::Named("vibration")],
     }];
     let args = ["rate:=200".to_owned()];
+
     bounded(data.len(), || {
         match parse("fuzz.yaml", &text, &Options { kinds: &kinds, args: &args, check_qos: None }) {
             Ok(graph) => {
@@ -25,8 +26,9 @@ pub fn run(data: &[u8]) {
             }
             Err(error) => {
                 assert!(!error.to_string().is_empty());
-                let places = error.problems().iter().map(|problem| &problem.span);
-                assert!(places.clone().all(|at| at.line > 0 && at.column > 0), "{error}");
+                for problem in error.problems() {
+                    assert!(problem.span.line > 0 && problem.span.column > 0, "{error}");
+                }
             }
         }
     });

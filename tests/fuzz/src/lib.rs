@@ -1,8 +1,8 @@
-//! Fuzz targets for every parser and decoder of external input. They check for panics, hangs, disproportionate memory use and
-//! failed round trips.
+//! Fuzz targets for every parser and decoder of external input. They check for panics, hangs,
+//! disproportionate memory use and failed round trips. Start at [`TARGETS`].
 //!
-//! `tests/fuzz/libfuzzer` runs each [`Target`] under libFuzzer (`make fuzz`). `tests/smoke.rs` runs the same functions a bounded
-//! number of times on reproducible input, on any toolchain. Start at [`TARGETS`].
+//! The [`fuzzer`] runs a [`Target`] under libFuzzer (`make fuzz`). The ordinary tests call
+//! [`smoke`], which runs it a bounded number of times on reproducible input.
 //!
 //! ```
 //! let idl = tidewire_fuzz::target("idl").expect("one of TARGETS");
@@ -13,10 +13,15 @@
 mod archives;
 mod block;
 mod cdr;
+mod checkpoint;
+mod cluster;
 mod csv;
 mod files;
+mod fixtures;
 mod flux;
 mod formats;
+mod foxglove;
+pub mod fuzzer;
 mod history;
 mod idl;
 mod influx;
@@ -26,6 +31,7 @@ mod input;
 mod journal;
 mod launch;
 mod memory;
+mod model;
 mod mqtt;
 mod mutate;
 mod points;
@@ -34,8 +40,10 @@ mod qos;
 mod random;
 mod rows;
 mod rtps;
+mod rules;
 mod sites;
 mod sketch;
+mod sql;
 mod upload;
 
 pub use mutate::smoke;
@@ -43,7 +51,7 @@ pub use mutate::smoke;
 /// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// As on the command line of `make fuzz`.
+    /// The name selects it on the command line of `deploy/fuzz.sh`.
     pub name: &'static str,
     /// Runs the target on arbitrary bytes.
     ///
@@ -58,8 +66,8 @@ pub struct Target {
 
 /// All fuzz targets.
 pub const TARGETS: &[Target] = &[
-    Target { name: "cdr_decode", run: cdr::decode, seeds: cdr::seeds, words: &[] },
-    Target { name: "cdr_round_trip", run: cdr::round_trip, seeds: cdr::seeds, words: &[] },
+    Target { name: "cdr_decode", run: cdr::decode, seeds: input::noise_seeds, words: &[] },
+    Target { name: "cdr_round_trip", run: cdr::round_trip, seeds: input::noise_seeds, words: &[] },
     Target { name: "idl", run: idl::run, seeds: idl::seeds, words: idl::WORDS },
     Target { name: "qos", run: qos::run, seeds: qos::seeds, words: qos::WORDS },
     Target { name: "launch", run: launch::run, seeds: launch::seeds, words: launch::WORDS },
@@ -100,11 +108,11 @@ pub const TARGETS: &[Target] = &[
         words: &[],
     },
     Target { name: "journal", run: journal::run, seeds: journal::seeds, words: &[] },
-    Target { name: "block", run: block::run, seeds: block::seeds, words: &[] },
+    Target { name: "block", run: block::run, seeds: input::noise_seeds, words: &[] },
     Target { name: "batch", run: rows::batches, seeds: rows::seeds, words: &[] },
     Target { name: "part", run: rows::files, seeds: rows::seeds, words: &[] },
     Target { name: "history", run: history::run, seeds: history::seeds, words: &[] },
-    Target { name: "ingress", run: ingress::frames, seeds: ingress::seeds, words: &[] },
+    Target { name: "ingress", run: ingress::frames, seeds: input::noise_seeds, words: &[] },
     Target {
         name: "ingress_lines",
         run: ingress::lines,
@@ -121,40 +129,29 @@ pub const TARGETS: &[Target] = &[
     Target { name: "sparkplug", run: mqtt::sparkplug, seeds: mqtt::sparkplug_seeds, words: &[] },
     Target { name: "sites", run: sites::run, seeds: sites::seeds, words: &[] },
     Target { name: "upload", run: upload::run, seeds: upload::seeds, words: upload::WORDS },
-    Target { name: "rtps", run: rtps::run, seeds: rtps::seeds, words: &[] },
+    Target { name: "sql", run: sql::plan, seeds: sql::seeds, words: sql::WORDS },
+    Target { name: "sql_parameters", run: sql::bind, seeds: sql::values, words: sql::WORDS },
+    Target { name: "rules", run: rules::run, seeds: rules::seeds, words: rules::WORDS },
+    Target { name: "model", run: model::round_trip, seeds: model::seeds, words: model::WORDS },
+    Target { name: "model_scores", run: model::score, seeds: model::seeds, words: model::WORDS },
+    Target {
+        name: "checkpoint",
+        run: checkpoint::run,
+        seeds: checkpoint::seeds,
+        words: checkpoint::WORDS,
+    },
+    Target { name: "cluster_rpc", run: cluster::rpc, seeds: cluster::seeds, words: cluster::WORDS },
+    Target {
+        name: "cluster_handshake",
+        run: cluster::handshake,
+        seeds: cluster::hellos,
+        words: cluster::WORDS,
+    },
+    Target { name: "foxglove", run: foxglove::run, seeds: foxglove::seeds, words: foxglove::WORDS },
+    Target { name: "rtps", run: rtps::run, seeds: input::noise_seeds, words: &[] },
 ];
 
 /// Looks up a target by name.
 pub fn target(name: &str) -> Option<&'static Target> {
     TARGETS.iter().find(|target| target.name == name)
-}
-
-/// Runs a target once.
-///
-/// # Panics
-/// There is no such target, or the input found a bug.
-pub fn run(name: &str, data: &[u8]) {
-    (target(name).expect("one of TARGETS").run)(data);
-}
-
-/// Initialises a fuzzer. If `TIDEWIRE_FUZZ_SEEDS` names a directory, writes the seeds and a dictionary (`words`) there and exits.
-///
-/// # Panics
-/// There is no such target, or the folder cannot be written.
-pub fn begin(name: &str) {
-    let Some(dir) = std::env::var_os("TIDEWIRE_FUZZ_SEEDS") else { return };
-    let target = target(name).expect("one of TARGETS");
-    let dir = std::path::Path::new(&dir);
-    let write = |name: String, bytes: &[u8]| {
-        std::fs::write(dir.join(name), bytes).expect("the folder can be written")
-    };
-    for (i, seed) in (target.seeds)().iter().enumerate() {
-        write(format!("seed-{i:02}"), seed);
-    }
-    let quoted = |word: &&str| {
-        let hex: String = word.bytes().map(|byte| format!("\\x{byte:02x}")).collect();
-        format!("\"{hex}\"\n")
-    };
-    write("words".to_owned(), target.words.iter().map(quoted).collect::<String>().as_bytes());
-    std::process::exit(0);
 }

@@ -7,18 +7,23 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// Bytes a target may allocate on top of a multiple of its input size.
 const BASE_BYTES: usize = 64 << 20;
 /// Bytes allowed per input byte: values are larger in memory than on the wire.
-pub const FACTOR: usize = 4096;
+const BYTES_PER_INPUT_BYTE: usize = 4096;
 /// A larger single allocation fails, and the process aborts with its size.
 static MAX_ALLOCATION_BYTES: AtomicUsize = AtomicUsize::new(1 << 30);
 
-/// Allows allocations of any 32-bit length from now on. The MCAP and Parquet readers reserve that much without touching it.
+/// Adding this to the size given to [`bounded`] allows what pco 1.1 allocates for a column that
+/// declares the largest lookback that it accepts: 2^24 numbers. Its own encoder uses at most 2^15.
+pub const PCO_ALLOWANCE: usize = (8 << 24) / BYTES_PER_INPUT_BYTE;
+
+/// Allows allocations of any 32-bit length from now on. The MCAP and Parquet readers reserve that
+/// much without touching it.
 pub fn allow_lengths_of_32_bits() {
     MAX_ALLOCATION_BYTES.store(1 << 32, Ordering::Relaxed);
 }
 
 thread_local! {
-    /// This thread's current and peak allocation. Freeing memory on another thread skews both, so a target does its own work on
-    /// one thread.
+    /// This thread's current and peak allocation. Freeing memory on another thread skews both, so a
+    /// target does its own work on one thread.
     static HELD: Cell<isize> = const { Cell::new(0) };
     static PEAK: Cell<isize> = const { Cell::new(0) };
 }
@@ -28,7 +33,7 @@ struct CountingAllocator;
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-fn change(bytes: isize) {
+fn count(bytes: isize) {
     let held = HELD.get() + bytes;
     HELD.set(held);
     PEAK.set(PEAK.get().max(held));
@@ -40,7 +45,7 @@ unsafe impl GlobalAlloc for CountingAllocator {
         if layout.size() > MAX_ALLOCATION_BYTES.load(Ordering::Relaxed) {
             return std::ptr::null_mut();
         }
-        change(layout.size() as isize);
+        count(layout.size() as isize);
         // SAFETY: the caller upholds the same contract that the system allocator requires.
         unsafe { System.alloc(layout) }
     }
@@ -49,7 +54,7 @@ unsafe impl GlobalAlloc for CountingAllocator {
         if layout.size() > MAX_ALLOCATION_BYTES.load(Ordering::Relaxed) {
             return std::ptr::null_mut();
         }
-        change(layout.size() as isize);
+        count(layout.size() as isize);
         // SAFETY: as above.
         unsafe { System.alloc_zeroed(layout) }
     }
@@ -58,13 +63,13 @@ unsafe impl GlobalAlloc for CountingAllocator {
         if size > MAX_ALLOCATION_BYTES.load(Ordering::Relaxed) {
             return std::ptr::null_mut();
         }
-        change(size as isize - layout.size() as isize);
+        count(size as isize - layout.size() as isize);
         // SAFETY: as above.
         unsafe { System.realloc(pointer, layout, size) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        change(-(layout.size() as isize));
+        count(-(layout.size() as isize));
         // SAFETY: as above.
         unsafe { System.dealloc(pointer, layout) }
     }
@@ -84,7 +89,7 @@ pub fn peak<R>(work: impl FnOnce() -> R) -> (R, usize) {
 /// Its peak allocation exceeded the limit for that input size.
 pub fn bounded<R>(size: usize, work: impl FnOnce() -> R) -> R {
     let (result, peak) = peak(work);
-    let allowed = BASE_BYTES + FACTOR * size;
+    let allowed = BASE_BYTES + BYTES_PER_INPUT_BYTE * size;
     assert!(peak <= allowed, "an input of {size} bytes cost {peak} bytes, {allowed} are allowed");
     result
 }

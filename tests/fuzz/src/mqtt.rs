@@ -1,4 +1,4 @@
-//! What an MQTT broker sends: packets, topics, and payloads in every format.
+//! Fuzzes what an MQTT broker sends: packets, topics, and payloads in every format.
 
 use std::collections::HashSet;
 
@@ -26,8 +26,8 @@ pub const WORDS: &[&str] = &[
 pub const PATTERN_WORDS: &[&str] =
     &["/", "+", "#", "{table}", "{field}", "{a}", "{a#}", "t=", "\n"];
 
-/// A recorder accepts every row.
-fn check(rows: &Rows) {
+/// Checks that a recorder would accept every row.
+fn assert_storable(rows: &Rows) {
     for (table, _, row) in rows {
         let names: HashSet<_> = row.fields.iter().map(|cell| cell.name.as_str()).collect();
         assert!(
@@ -40,14 +40,15 @@ fn check(rows: &Rows) {
     }
 }
 
-/// JSON, bare values and lines. The same bytes are also read as packets.
+/// Decodes the input as a payload: JSON, a bare value or lines. The same bytes are also read as
+/// packets.
 pub fn payloads(data: &[u8]) {
     let patterns = vec!["a/{site}/{field}".into()];
     let mqtt = MqttOptions { patterns, tag_members: vec!["id".into()], ..MqttOptions::default() };
     let options = IngressOptions::default();
     let mut messages = Messages::new(&mqtt, &options).expect("a valid pattern");
     for topic in ["a/b/c", "other"] {
-        check(&messages.decode(topic, data, NOW).0);
+        assert_storable(&messages.decode(topic, data, NOW).0);
     }
     for version in [Version::V3, Version::V5] {
         assert!(fuzzing::payloads(data, version, 16).iter().all(|payload| payload.len() <= 16));
@@ -65,18 +66,20 @@ pub fn payload_seeds() -> Vec<Vec<u8>> {
     seeds.map(<[u8]>::to_vec).into()
 }
 
-/// The bytes as each type of message, after a valid birth and as a birth themselves.
+/// Decodes the input as each type of Sparkplug B message, after a valid *birth*: the message in
+/// which a node declares its metrics.
 pub fn sparkplug(data: &[u8]) {
-    let (mqtt, options) = (MqttOptions::default(), IngressOptions::default());
+    let mqtt = MqttOptions::default();
+    let options = IngressOptions::default();
     let mut messages = Messages::new(&mqtt, &options).expect("no pattern");
     let (born, reject) = messages.decode("spBv1.0/g/NBIRTH/n", BIRTH, NOW);
     assert!(born.len() == 2 && reject.is_none(), "{born:?} {reject:?}");
     for topic in ["NDATA/n", "DBIRTH/n/d", "DDATA/n/d", "NDEATH/n", "NBIRTH/n", "DDEATH/n/d"] {
-        check(&messages.decode(&format!("spBv1.0/g/{topic}"), data, NOW).0);
+        assert_storable(&messages.decode(&format!("spBv1.0/g/{topic}"), data, NOW).0);
     }
 }
 
-/// The Int16 `v` with alias 1, and `bdSeq`.
+/// This birth declares the Int16 `v` with alias 1, and `bdSeq`.
 const BIRTH: &[u8] =
     b"\x12\x09\x0a\x01v\x10\x01\x20\x02\x50\x07\x12\x0b\x0a\x05bdSeq\x20\x04\x58\x01\x18\0";
 
@@ -87,7 +90,8 @@ pub fn sparkplug_seeds() -> Vec<Vec<u8>> {
     vec![BIRTH.to_vec(), by_alias.to_vec(), template.to_vec()]
 }
 
-/// A pattern, a line feed and a topic. The pattern matches if its topic filter does, according to rumqttc.
+/// The input is a pattern, a line feed and a topic. The pattern matches if its topic filter does,
+/// according to rumqttc.
 pub fn patterns(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let (pattern, topic) = text.split_once('\n').unwrap_or((&text, "a/b"));
@@ -98,7 +102,9 @@ pub fn patterns(data: &[u8]) {
     }
     let mqtt = MqttOptions { patterns: vec![pattern.into()], ..MqttOptions::default() };
     let options = IngressOptions::default();
-    check(&Messages::new(&mqtt, &options).expect("it was parsed").decode(topic, b"1", NOW).0);
+    assert_storable(
+        &Messages::new(&mqtt, &options).expect("it was parsed").decode(topic, b"1", NOW).0,
+    );
 }
 
 pub fn pattern_seeds() -> Vec<Vec<u8>> {

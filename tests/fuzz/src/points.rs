@@ -1,4 +1,4 @@
-//! Data points written to the server: line protocol and JSON.
+//! Fuzzes the data points that are written to the server: line protocol and JSON.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,19 +12,26 @@ use crate::memory::bounded;
 use crate::random::Dice;
 
 #[path = "../../../recorder/points/tests/support/mod.rs"]
-mod meaning;
+mod reference;
 
-/// Line protocol, split anywhere: the fast path matches the reference parser, also for repeated lines, which are cached.
+/// Line protocol, split anywhere: the fast path matches the reference parser, also for repeated
+/// lines, which are cached.
 pub fn lines(data: &[u8]) {
-    let (heads, registry, mut kinds) = (Heads::default(), Arc::default(), HashMap::new());
+    // Both rounds share these caches, and the types that fields have got.
+    let heads = Heads::default();
+    let registry = Arc::default();
+    let mut kinds = HashMap::new();
+
     let mut input = Input::new(data);
-    let max = 1 + input.below(200);
+    let max_chunk = 1 + input.below(200);
     let text = input.rest();
     for round in 0..2 {
-        let (rows, taken, refused) = meaning::expected(text, &mut kinds);
-        let mut dice = Input::new(text);
-        let cut = || if round == 0 { text.len().max(1) } else { 1 + dice.below(max) };
-        let (found, report) = bounded(data.len(), || meaning::read(&heads, &registry, text, cut));
+        let (rows, taken, refused) = reference::expected(text, &mut kinds);
+        let mut choices = Input::new(text);
+        let next_chunk =
+            || if round == 0 { text.len().max(1) } else { 1 + choices.below(max_chunk) };
+        let (found, report) =
+            bounded(data.len(), || reference::read(&heads, &registry, text, next_chunk));
         assert_eq!(found, rows, "round {round}");
         assert_eq!((report.taken, report.refused), (taken, refused), "{report}");
     }

@@ -1,4 +1,4 @@
-//! DDS-XML profiles.
+//! Fuzzes the parser of QoS profiles in DDS-XML, and in the dialect of Fast DDS.
 
 use tidewire_qos::{Library, check};
 
@@ -19,13 +19,16 @@ pub fn run(data: &[u8]) {
                 Err(error) => panic!("`{name}` is listed and missing: {error}"),
             };
             for topic in ["", "plant/pump1"] {
-                let (writer, reader) = (profile.writer_qos(topic), profile.reader_qos(topic));
+                let writer = profile.writer_qos(topic);
+                let reader = profile.reader_qos(topic);
                 for mismatch in check(&writer, &reader) {
                     assert!(!mismatch.to_string().is_empty() && !mismatch.remedy.is_empty());
                 }
-                let _ = (writer.to_string(), profile.topic_qos(topic));
+                let _ = writer.to_string();
+                let _ = profile.topic_qos(topic);
             }
-            let _ = (profile.participant_qos(), profile.security());
+            let _ = profile.participant_qos();
+            let _ = profile.security();
         }
     });
 }
@@ -88,14 +91,14 @@ pub const WORDS: &[&str] = &[
 ];
 
 pub fn seeds() -> Vec<Vec<u8>> {
-    let other = "<dds xmlns=\"http://www.omg.org/spec/DDS-XML\"><qos_library name=\"L\">\n\
+    let inheriting = "<dds xmlns=\"http://www.omg.org/spec/DDS-XML\"><qos_library name=\"L\">\n\
         <qos_profile name=\"A\" base_name=\"tidewire::Sensor\"><datareader_qos topic_filter=\"pump*\">\
         <time_based_filter><minimum_separation><nanosec>100000000</nanosec></minimum_separation>\
         </time_based_filter></datareader_qos></qos_profile>\n\
         <qos_profile name=\"B\" base_name=\"A\" is_default_qos=\"true\"><datawriter_qos><partition>\
         <name><element>a*</element></name></partition></datawriter_qos></qos_profile>\n\
         </qos_library></dds>\n";
-    let fast = "<profiles><participant profile_name=\"p\"><rtps><userData><value>5.f1</value></userData></rtps>\
+    let fast_dds = "<profiles><participant profile_name=\"p\"><rtps><userData><value>5.f1</value></userData></rtps>\
         </participant><data_reader profile_name=\"p\" is_default_profile=\"true\"><topic><historyQos>\
         <kind>KEEP_ALL</kind></historyQos></topic><qos><partition><names><name>a</name></names></partition></qos>\
         </data_reader></profiles>";
@@ -103,8 +106,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         include_str!("../../../qos/profiles/rti.xml"),
         include_str!("../../../qos/profiles/tidewire.xml"),
         include_str!("../../../qos/profiles/ros2.xml"),
-        other,
-        fast,
+        inheriting,
+        fast_dds,
     ]
     .iter()
     .map(|text| text.as_bytes().to_vec())

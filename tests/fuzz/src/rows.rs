@@ -1,4 +1,5 @@
-//! Rows of tables: batches in the journal, and files of blocks.
+//! Fuzzes the two stored forms of a table's rows: a *batch* in the journal, and a *part*, which is
+//! a file of blocks, their directory and a trailer.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -7,11 +8,15 @@ use tidewire_table::part::{Cache, Part, PartWriter};
 use tidewire_table::{Batch, Registry, Run, Table, TableName, Value, wire};
 
 use crate::input::Input;
-use crate::memory::{FACTOR, bounded};
+use crate::memory::{PCO_ALLOWANCE, bounded};
 use crate::random::Dice;
 
-/// What pco 1.1 allocates for a column that declares the largest lookback it accepts.
-const LOOK_BACK: usize = 8 << 24;
+/// The trailer has the directory's offset, length and checksum, and then a magic number.
+const TRAILER_BYTES: usize = 24;
+const TRAILER_MAGIC_OFFSET: usize = 16;
+
+/// A corrupt directory may declare any number of blocks and columns. Only so many are read.
+const MAX_READ: usize = 100;
 
 /// Random rows round-trip through a batch; a corrupt batch is decoded or rejected.
 pub fn batches(data: &[u8]) {
@@ -19,13 +24,14 @@ pub fn batches(data: &[u8]) {
     let runs = rows(&mut input);
     let mut bytes = Vec::new();
     wire::put(&mut bytes, &runs);
-    let back = wire::get(&bytes, &Registry::default()).expect("what was written");
-    assert!(runs.iter().map(|(_, run)| run.len()).eq(back.iter().map(|(_, run)| run.len())));
+    let decoded = wire::get(&bytes, &Registry::default()).expect("what was written");
+    assert!(runs.iter().map(|(_, run)| run.len()).eq(decoded.iter().map(|(_, run)| run.len())));
+
     corrupt(&mut bytes, &mut input);
-    bounded(bytes.len() + LOOK_BACK / FACTOR, || drop(wire::get(&bytes, &Registry::default())));
+    bounded(bytes.len() + PCO_ALLOWANCE, || drop(wire::get(&bytes, &Registry::default())));
 }
 
-/// The same for a file with valid checksums.
+/// A part whose directory is corrupt, but has a valid checksum, is read or rejected.
 pub fn files(data: &[u8]) {
     let mut input = Input::new(data);
     let mut writer = PartWriter::new(input.next(), vec![input.next() >> 1]);
@@ -33,29 +39,35 @@ pub fn files(data: &[u8]) {
         writer.write(&table, &run);
     }
     let mut bytes = writer.finish().bytes;
-    let trailer = bytes.split_off(bytes.len() - 24);
-    let offset = u64::from_le_bytes(trailer[..8].try_into().expect("8 bytes")) as usize;
-    let mut directory = bytes.split_off(offset);
-    corrupt(&mut directory, &mut input);
-    bytes.extend_from_slice(&directory);
-    bytes.extend_from_slice(&(offset as u64).to_le_bytes());
-    bytes.extend_from_slice(&(directory.len() as u32).to_le_bytes());
-    bytes.extend_from_slice(&crc32fast::hash(&directory).to_le_bytes());
-    bytes.extend_from_slice(&trailer[16..]);
+    corrupt_directory(&mut bytes, &mut input);
+
     let mut file = tempfile::NamedTempFile::new().expect("a folder for temporary files");
     file.write_all(&bytes).expect("a small file can be written");
-    bounded(bytes.len() * 16 + LOOK_BACK / FACTOR, || {
+    bounded(bytes.len() * 16 + PCO_ALLOWANCE, || {
         let cache = Arc::new(Cache::new(0));
         let Ok(part) = Part::open(file.path(), 1, &Registry::default(), cache) else { return };
         for table in part.tables() {
-            for block in 0..table.blocks().min(100) {
+            for block in 0..table.blocks().min(MAX_READ) {
                 let _ = table.block_rows(block);
-                for column in table.columns().iter().take(100) {
+                for column in table.columns().iter().take(MAX_READ) {
                     let _ = table.cells(block, *column);
                 }
             }
         }
     });
+}
+
+fn corrupt_directory(file: &mut Vec<u8>, input: &mut Input<'_>) {
+    let trailer = file.split_off(file.len() - TRAILER_BYTES);
+    let offset = u64::from_le_bytes(*trailer.first_chunk().expect("8 bytes"));
+    let mut directory = file.split_off(offset as usize);
+    corrupt(&mut directory, input);
+
+    file.extend(&directory);
+    file.extend(offset.to_le_bytes());
+    file.extend((directory.len() as u32).to_le_bytes());
+    file.extend(crc32fast::hash(&directory).to_le_bytes());
+    file.extend(&trailer[TRAILER_MAGIC_OFFSET..]);
 }
 
 fn rows(input: &mut Input<'_>) -> Vec<(Arc<Table>, Run)> {
@@ -83,14 +95,14 @@ fn rows(input: &mut Input<'_>) -> Vec<(Arc<Table>, Run)> {
 
 fn corrupt(bytes: &mut Vec<u8>, input: &mut Input<'_>) {
     for _ in 0..1 + input.below(4) {
-        let at = input.below(bytes.len().max(1));
+        let offset = input.below(bytes.len().max(1));
         match input.below(4) {
-            0 => bytes.truncate(at),
-            1 if !bytes.is_empty() => bytes[at] = [0, 1, 5, 0xff][input.below(4)],
-            2 if !bytes.is_empty() => bytes[at] = input.next() as u8,
+            0 => bytes.truncate(offset),
+            1 if !bytes.is_empty() => bytes[offset] = [0, 1, 5, 0xff][input.below(4)],
+            2 if !bytes.is_empty() => bytes[offset] = input.next() as u8,
             _ => {
                 let noise = input.bytes(12).to_vec();
-                bytes.splice(at.min(bytes.len())..at.min(bytes.len()), noise);
+                bytes.splice(offset..offset, noise);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The text form of a rollup window's quantile sketch.
+//! Fuzzes the text form of a rollup window's quantile sketch.
 
 use tidewire_influxql::Sketch;
 
@@ -13,8 +13,13 @@ pub fn run(data: &[u8]) {
             assert_eq!(sketch, Sketch::default());
             return;
         }
-        let all = [0.1, 0.5, 0.9].map(|part| sketch.percentile(part));
-        assert!(all.is_sorted() || all.iter().flatten().any(|found| found.is_nan()), "{all:?}");
+
+        let percentiles = [0.1, 0.5, 0.9].map(|part| sketch.percentile(part));
+        assert!(
+            percentiles.is_sorted() || percentiles.iter().flatten().any(|value| value.is_nan()),
+            "{percentiles:?}"
+        );
+
         let mut copy = Sketch::default();
         assert!(copy.merge_text(&sketch.to_string(), f64::NEG_INFINITY, f64::INFINITY));
         assert_eq!(copy, sketch);

@@ -7,13 +7,10 @@ fn run(name: &str, rounds: usize) {
 }
 
 #[test]
-fn every_target_has_a_test_here_and_a_fuzzer() {
+fn every_target_has_a_test_here() {
     let here = concat!(include_str!("smoke.rs"), include_str!("imports.rs"));
-    let fuzzers = concat!(env!("CARGO_MANIFEST_DIR"), "/libfuzzer/fuzz_targets");
     for target in TARGETS {
         assert!(here.contains(&format!("run(\"{}\"", target.name)), "{}", target.name);
-        let file = format!("{fuzzers}/{}.rs", target.name);
-        assert!(std::path::Path::new(&file).exists(), "{file} is missing");
     }
 }
 
@@ -147,4 +144,49 @@ fn batches_of_rows_are_read_or_refused() {
 #[test]
 fn files_of_rows_are_read_or_refused() {
     run("part", 2_000);
+}
+
+#[test]
+fn sql_is_planned_or_refused() {
+    run("sql", 300);
+}
+
+#[test]
+fn parameters_of_sql_stay_values() {
+    run("sql_parameters", 100);
+}
+
+#[test]
+fn rules_are_applied_or_refused() {
+    run("rules", 1_000);
+}
+
+#[test]
+fn model_files_come_back_or_are_refused() {
+    run("model", 500);
+}
+
+#[test]
+fn the_shipped_models_score_rows() {
+    run("model_scores", 0);
+}
+
+#[test]
+fn checkpoints_forecast_or_are_refused() {
+    run("checkpoint", 500);
+}
+
+#[test]
+fn messages_of_recorders_come_back_or_are_refused() {
+    run("cluster_rpc", 10_000);
+}
+
+#[test]
+fn no_handshake_succeeds_without_the_secret() {
+    run("cluster_handshake", 3_000);
+}
+
+#[test]
+fn a_foxglove_client_gets_valid_responses_to_anything() {
+    run("foxglove", 300);
 }

@@ -1,131 +1,186 @@
-//! The binary frame protocol.
+//! Fuzzes the binary protocol of the ingress. The input chooses frames and their damage, and the
+//! target predicts what the ingress writes to the bus and replies to the client.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_ingress::frame::Frame;
+use tidewire_ingress::fuzzing::Ingress;
 use tidewire_ingress::{Format, Reason};
 
-use super::outcome::{Outcome, Reply};
-use super::transports::{self, REFUSED};
-use super::{pieces, transports::Output};
+use super::outcome::Outcome;
+use super::pieces;
+use super::transports::Transport::{self, Datagrams, Packets, Stream};
+use super::transports::{self, Output, REFUSED};
 use crate::input::Input;
 use crate::random::Dice;
 
+// These are the fields of a frame that decide how a malformed one is rejected.
+const LENGTH: Range<usize> = 0..4;
+const MAGIC: Range<usize> = 4..7;
+const ID: Range<usize> = 12..16;
+
+/// The length, the magic and the version make bytes recognisable as a frame.
+const PREFIX_BYTES: usize = 8;
+
+const MAX_FRAMES: usize = 24;
+
 /// A valid or malformed frame.
-struct Part {
+struct SentFrame {
     bytes: Vec<u8>,
     /// Whether its length field is correct, so that another frame can follow.
-    whole: bool,
+    is_delimited: bool,
 }
 
-/// Sends valid and malformed frames over a Unix stream socket (split anywhere), in packets and in datagrams. Valid frames arrive
-/// byte for byte; each malformed one is rejected without affecting the others.
+/// Sends valid and malformed frames over one of the transports. Valid frames arrive byte for byte;
+/// each malformed one is rejected without affecting the others.
 pub fn run(data: &[u8]) {
     let mut input = Input::new(data);
-    let max = 256 + input.below(2048);
-    let ingress = transports::ingress(max);
-    let transport = input.below(4);
+    let max_bytes = 256 + input.below(2048);
+    let ingress = transports::ingress(max_bytes);
+    let transport = input.pick(&[Stream, Packets, Datagrams, Datagrams]);
+    let packets = generate_packets(transport, max_bytes, &mut input);
+
+    match transport {
+        Stream => {
+            let parts = transports::cut(&concatenate(&packets[0]), &mut input);
+            let output = transports::connection(&ingress, Format::Frames, Stream, &parts);
+            ExpectedFrames::of(&packets[0], max_bytes, Stream).assert_output(&output, Stream);
+            pieces::check(Format::Frames, max_bytes, &parts);
+        }
+        Packets => {
+            let parts: Vec<_> = packets.iter().map(|frames| concatenate(frames)).collect();
+            let output = transports::connection(&ingress, Format::Frames, Packets, &parts);
+            ExpectedFrames::of(packets.iter().flatten(), max_bytes, Packets)
+                .assert_output(&output, Packets);
+        }
+        Datagrams => {
+            for frames in &packets {
+                check_datagram(&ingress, frames, max_bytes, &mut input);
+            }
+        }
+    }
+    pieces::check(Format::Frames, max_bytes, &transports::cut(data, &mut input));
+}
+
+fn check_datagram(
+    ingress: &Ingress,
+    frames: &[SentFrame],
+    max_bytes: usize,
+    input: &mut Input<'_>,
+) {
+    let expected = ExpectedFrames::of(frames, max_bytes, Datagrams);
+    let (report, written) =
+        transports::datagram(ingress, Format::Frames, &concatenate(frames), input);
+    assert_eq!(written, expected.written);
+
+    let mut rejected = BTreeMap::<_, u64>::new();
+    for reason in expected.outcomes.iter().filter_map(Outcome::reason) {
+        *rejected.entry(reason.name()).or_default() += 1;
+    }
+    assert_eq!(report.rejected, rejected);
+}
+
+fn concatenate(frames: &[SentFrame]) -> Vec<u8> {
+    frames.iter().flat_map(|frame| &frame.bytes).copied().collect()
+}
+
+#[derive(Default)]
+struct ExpectedFrames {
+    outcomes: Vec<Outcome>,
+    /// The frames that reach the bus.
+    written: Vec<Vec<u8>>,
+}
+
+impl ExpectedFrames {
+    fn of<'a>(
+        frames: impl IntoIterator<Item = &'a SentFrame>,
+        max_bytes: usize,
+        transport: Transport,
+    ) -> Self {
+        let mut expected = Self::default();
+        for frame in frames {
+            let outcome = frame.outcome(max_bytes, transport);
+            if matches!(outcome, Outcome::Written { .. }) {
+                expected.written.push(frame.bytes.clone());
+            }
+            expected.outcomes.push(outcome);
+        }
+        expected
+    }
+
+    fn assert_output(&self, output: &Output, transport: Transport) {
+        assert_eq!(output.written, self.written, "what was written");
+        let replies: Vec<_> =
+            self.outcomes.iter().filter_map(|outcome| outcome.reply(transport == Stream)).collect();
+        assert_eq!(transports::replies(&output.replies), replies, "the replies to the client");
+    }
+}
+
+impl SentFrame {
+    fn outcome(&self, max_bytes: usize, transport: Transport) -> Outcome {
+        let bytes = &self.bytes;
+        let id = self.number(ID);
+        let claimed_bytes = LENGTH.end + self.number(LENGTH) as usize;
+        if bytes.get(MAGIC) == Some(b"TWI") && claimed_bytes > max_bytes {
+            // The reply to an oversized frame needs its id.
+            if self.is_delimited || (transport == Stream && bytes.len() >= ID.end) {
+                return Outcome::Refused { id, reason: Reason::TooLarge };
+            }
+            if transport != Stream && bytes.len() >= PREFIX_BYTES {
+                return Outcome::Lost(Reason::TooLarge);
+            }
+        }
+        if !self.is_delimited {
+            return Outcome::Lost(Reason::Malformed);
+        }
+
+        match Frame::decode(bytes) {
+            Ok(frame) if frame.topic == REFUSED => {
+                Outcome::Refused { id: frame.id, reason: Reason::Topic }
+            }
+            Ok(frame) => Outcome::Written { id: frame.id, answer: frame.answer },
+            Err(reject) => Outcome::Refused { id, reason: reject.reason },
+        }
+    }
+
+    /// Reads a field, or returns 0 if the frame is too short for it.
+    fn number(&self, field: Range<usize>) -> u32 {
+        let bytes = self.bytes.get(field).and_then(<[u8]>::first_chunk);
+        bytes.copied().map_or(0, u32::from_le_bytes)
+    }
+}
+
+/// Returns the frames of each packet or datagram. A stream counts as one packet.
+fn generate_packets(
+    transport: Transport,
+    max_bytes: usize,
+    input: &mut Input<'_>,
+) -> Vec<Vec<SentFrame>> {
     let mut packets = vec![Vec::new()];
-    for _ in 0..24 {
-        let part = part(&mut input, max);
-        // Anything after it in the same stream or datagram would be parsed as part of it.
-        let ends = !part.whole;
-        packets.last_mut().expect("one at least").push(part);
-        if !input.more() || (ends && transport == 0) {
+    for _ in 0..MAX_FRAMES {
+        let frame = generate_frame(input, max_bytes);
+        // Anything after such a frame would be parsed as part of it.
+        let ends_packet = !frame.is_delimited;
+        packets.last_mut().expect("one at least").push(frame);
+        if !input.more() || (ends_packet && transport == Stream) {
             break;
         }
-        if transport > 0 && (ends || input.chance(2)) {
+        if transport != Stream && (ends_packet || input.chance(2)) {
             packets.push(Vec::new());
         }
     }
-    packets.retain(|parts| !parts.is_empty());
-    let sent: Vec<Vec<u8>> = packets.iter().map(|parts| bytes(parts)).collect();
-    if transport == 0 {
-        let (outcomes, frames) = outcomes(&packets[0], max, true);
-        let parts = transports::cut(&sent[0], &mut input);
-        let output = transports::connection(&ingress, Format::Frames, false, &parts);
-        assert_output(
-            &output,
-            &frames,
-            outcomes.iter().filter_map(|outcome| outcome.reply(true)).collect(),
-        );
-        pieces::check(Format::Frames, max, &parts);
-    } else if transport == 1 {
-        let expected: Vec<_> = packets.iter().map(|parts| outcomes(parts, max, false)).collect();
-        let output = transports::connection(&ingress, Format::Frames, true, &sent);
-        let frames: Vec<_> = expected.iter().flat_map(|(_, frames)| frames.clone()).collect();
-        let outcomes = expected.iter().flat_map(|(outcomes, _)| outcomes);
-        assert_output(
-            &output,
-            &frames,
-            outcomes.filter_map(|outcome| outcome.reply(false)).collect(),
-        );
-    } else {
-        for (parts, sent) in packets.iter().zip(&sent) {
-            let (outcomes, frames) = outcomes(parts, max, false);
-            let (report, written) =
-                transports::datagram(&ingress, Format::Frames, sent, &mut input);
-            assert_eq!(written, frames);
-            let refused = outcomes.iter().filter_map(Outcome::reason);
-            let mut counts = std::collections::BTreeMap::<_, u64>::new();
-            refused.for_each(|reason| *counts.entry(reason.name()).or_default() += 1);
-            assert_eq!(report.rejected, counts);
-        }
-    }
-    pieces::check(Format::Frames, max, &transports::cut(data, &mut input));
+    packets.retain(|frames| !frames.is_empty());
+    packets
 }
 
-fn bytes(parts: &[Part]) -> Vec<u8> {
-    parts.iter().flat_map(|part| &part.bytes).copied().collect()
-}
-
-fn assert_output(output: &Output, frames: &[Vec<u8>], replies: Vec<Reply>) {
-    assert_eq!(output.written, frames, "what was written");
-    assert_eq!(transports::replies(&output.replies), replies, "the replies to the client");
-}
-
-/// The expected outcome of each part, up to the first that breaks the framing, and the frames to be written.
-fn outcomes(parts: &[Part], max: usize, stream: bool) -> (Vec<Outcome>, Vec<Vec<u8>>) {
-    let (mut outcomes, mut frames) = (Vec::new(), Vec::new());
-    for Part { bytes, whole } in parts {
-        let id = bytes.get(12..16).map_or(0, |b| u32::from_le_bytes([b[0], b[1], b[2], b[3]]));
-        let long = bytes.get(4..7) == Some(b"TWI") && claimed(bytes) > max;
-        // The reply to an oversized frame needs its id.
-        let outcome = match (whole, long) {
-            (true, true) => Outcome::Refused { id, reason: Reason::TooLarge },
-            (true, false) => match Frame::decode(bytes) {
-                Ok(frame) if frame.topic == REFUSED => {
-                    Outcome::Refused { id: frame.id, reason: Reason::Topic }
-                }
-                Ok(frame) => {
-                    frames.push(bytes.clone());
-                    Outcome::Written { id: frame.id, answer: frame.answer }
-                }
-                Err(reject) => Outcome::Refused { id, reason: reject.reason },
-            },
-            (false, true) if stream && bytes.len() >= 16 => {
-                Outcome::Refused { id, reason: Reason::TooLarge }
-            }
-            (false, true) if !stream && bytes.len() >= 8 => Outcome::Lost(Reason::TooLarge),
-            (false, _) => Outcome::Lost(Reason::Malformed),
-        };
-        outcomes.push(outcome);
-        if !whole {
-            break;
-        }
-    }
-    (outcomes, frames)
-}
-
-fn claimed(bytes: &[u8]) -> usize {
-    bytes.first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize + 4)
-}
-
-fn part(input: &mut Input<'_>, max: usize) -> Part {
-    let mut bytes = frame(input, max);
-    let whole = match input.below(16) {
-        // No frame at all.
+fn generate_frame(input: &mut Input<'_>, max_bytes: usize) -> SentFrame {
+    let mut bytes = valid_frame(input, max_bytes);
+    let is_delimited = match input.below(16) {
+        // With a wrong magic, it is no frame at all.
         0 => {
-            bytes[4 + input.below(3)] ^= 1 << input.below(8);
+            bytes[MAGIC.start + input.below(MAGIC.len())] ^= 1 << input.below(8);
             false
         }
         // Truncated: the stream or datagram ends here.
@@ -136,35 +191,35 @@ fn part(input: &mut Input<'_>, max: usize) -> Part {
         // A wrong length field: the following bytes would be parsed as part of this frame.
         2 => {
             let length = bytes.len() as u32 + 1 + input.below(5000) as u32;
-            bytes[..4].copy_from_slice(&length.to_le_bytes());
+            bytes[LENGTH].copy_from_slice(&length.to_le_bytes());
             false
         }
         // Correct length, corrupt content.
         3..6 => {
             for _ in 0..1 + input.below(4) {
-                let at = 7 + input.below(bytes.len() - 7);
-                bytes[at] = input.next() as u8;
+                input.corrupt_byte(&mut bytes[MAGIC.end..]);
             }
             true
         }
+        // The content is cut, and the length says so.
         6 => {
-            bytes.truncate(8 + input.below(bytes.len() - 8));
-            let length = bytes.len() as u32 - 4;
-            bytes[..4].copy_from_slice(&length.to_le_bytes());
+            bytes.truncate(PREFIX_BYTES + input.below(bytes.len() - PREFIX_BYTES));
+            let length = (bytes.len() - LENGTH.end) as u32;
+            bytes[LENGTH].copy_from_slice(&length.to_le_bytes());
             true
         }
         _ => true,
     };
-    Part { bytes, whole }
+    SentFrame { bytes, is_delimited }
 }
 
 /// A valid frame, which may exceed the size limit.
-fn frame(input: &mut Input<'_>, max: usize) -> Vec<u8> {
+fn valid_frame(input: &mut Input<'_>, max_bytes: usize) -> Vec<u8> {
     let names = ["t", "plant/level", "ünï", REFUSED];
     let mut payload = input.bytes(64).to_vec();
     if input.chance(6) {
         // At the size limit, or slightly above it.
-        payload.resize(max - 64 + input.below(64), input.next() as u8);
+        payload.resize(max_bytes - 64 + input.below(64), input.next() as u8);
     }
     let keyed = input.chance(2);
     let frame = Frame {

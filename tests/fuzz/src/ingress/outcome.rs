@@ -15,8 +15,14 @@ pub enum Outcome {
     Nothing,
 }
 
-/// The reply to a frame: its id, a code, and whether the connection closes.
-pub type Reply = (u32, u16, bool);
+/// The reply to a frame, without its text.
+#[derive(Debug, PartialEq)]
+pub struct ReplySummary {
+    pub id: u32,
+    /// This is 0 for success, and otherwise a [`Reason`].
+    pub code: u16,
+    pub closes: bool,
+}
 
 impl Outcome {
     /// The reason under which a rejection is counted.
@@ -28,11 +34,17 @@ impl Outcome {
     }
 
     /// The expected reply in the frame protocol.
-    pub fn reply(&self, stream: bool) -> Option<Reply> {
+    pub fn reply(&self, is_stream: bool) -> Option<ReplySummary> {
         match *self {
-            Self::Written { id, answer } => answer.then_some((id, 0, false)),
-            Self::Refused { id, reason } => Some((id, reason as u16, false)),
-            Self::Lost(reason) => Some((0, reason as u16, stream)),
+            Self::Written { id, answer } => {
+                answer.then_some(ReplySummary { id, code: 0, closes: false })
+            }
+            Self::Refused { id, reason } => {
+                Some(ReplySummary { id, code: reason as u16, closes: false })
+            }
+            Self::Lost(reason) => {
+                Some(ReplySummary { id: 0, code: reason as u16, closes: is_stream })
+            }
             Self::Nothing => None,
         }
     }

@@ -6,10 +6,20 @@ use tidewire_ingress::fuzzing::{Ingress, ethernet, refuse};
 use tidewire_ingress::udp::Datagram;
 use tidewire_ingress::{EndpointReport, Format, IngressOptions};
 
-use super::ethernet::Wire;
-use super::outcome;
+use super::ethernet::EthernetFrame;
+use super::outcome::ReplySummary;
 use crate::input::Input;
 use crate::random::Dice;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Transport {
+    /// A Unix socket that may split the bytes anywhere.
+    Stream,
+    /// A Unix socket that keeps the boundaries of writes.
+    Packets,
+    /// UDP, on which the client gets no replies.
+    Datagrams,
+}
 
 /// A topic that the bus rejects.
 pub const REFUSED: &str = "refused";
@@ -55,34 +65,41 @@ fn with_mock_bus<R>(
     (result, written.into_inner())
 }
 
-/// Through a Unix socket.
-pub fn connection(ingress: &Ingress, format: Format, packets: bool, parts: &[Vec<u8>]) -> Output {
+/// Writes the parts to a Unix socket.
+pub fn connection(
+    ingress: &Ingress,
+    format: Format,
+    transport: Transport,
+    parts: &[Vec<u8>],
+) -> Output {
+    let packets = transport == Transport::Packets;
     let (replies, written) =
         with_mock_bus(|write| ingress.connection(format, packets, parts, write).expect("sockets"));
     Output { written, replies }
 }
 
-/// As a datagram, which may come as an Ethernet frame.
+/// Sends one datagram, which may come in an Ethernet frame.
 pub fn datagram(
     ingress: &Ingress,
     format: Format,
     bytes: &[u8],
     input: &mut Input<'_>,
 ) -> (EndpointReport, Vec<Vec<u8>>) {
-    let wire = Wire::new(bytes, input);
+    let frame = EthernetFrame::new(bytes, input);
     let datagram = if input.chance(2) {
-        wire.corrupt(input);
-        ethernet(&wire.frame).expect("what we sent is right")
+        frame.check_damaged_copies(input);
+        ethernet(&frame.bytes).expect("what we sent is right")
     } else {
-        Datagram { source: wire.source, bytes }
+        Datagram { source: frame.source, bytes }
     };
-    assert_eq!((datagram.source, datagram.bytes), (wire.source, bytes));
+    assert_eq!((datagram.source, datagram.bytes), (frame.source, bytes));
     with_mock_bus(|write| ingress.datagram(format, datagram, write).expect("right options"))
 }
 
 /// Splits a stream as a socket might, rarely at frame boundaries.
 pub fn cut(stream: &[u8], input: &mut Input<'_>) -> Vec<Vec<u8>> {
-    let (mut rest, mut parts) = (stream, Vec::new());
+    let mut rest = stream;
+    let mut parts = Vec::new();
     while !rest.is_empty() {
         let max = [1, 9, 30, 400, 20_000][input.below(5)];
         let length = if input.more() { 1 + input.below(max) } else { 20_000 };
@@ -94,13 +111,13 @@ pub fn cut(stream: &[u8], input: &mut Input<'_>) -> Vec<Vec<u8>> {
 }
 
 /// The replies to frames.
-pub fn replies(mut bytes: &[u8]) -> Vec<outcome::Reply> {
-    let mut out = Vec::new();
+pub fn replies(mut bytes: &[u8]) -> Vec<ReplySummary> {
+    let mut replies = Vec::new();
     while let Some((reply, length)) = Reply::decode(bytes) {
         assert_eq!(reply.text.is_empty(), reply.code == 0, "{reply:?}");
-        out.push((reply.id, reply.code, reply.closes));
+        replies.push(ReplySummary { id: reply.id, code: reply.code, closes: reply.closes });
         bytes = &bytes[length..];
     }
     assert!(bytes.is_empty(), "half a reply: {bytes:02x?}");
-    out
+    replies
 }

@@ -1,9 +1,17 @@
 //! Generates RTPS 2.5 messages (8.3, 9.4) in which any field may be invalid.
+//!
+//! They come from a few *fake participants*, which announce themselves and their endpoints, and
+//! then use them. Each field is usually right, so that a message gets deep into the receiver.
 
 use crate::input::Input;
 use crate::random::Dice;
 
-use super::subject::Target;
+use super::ids::flag::{HAS_DATA, HAS_KEY, HAS_QOS, LITTLE_ENDIAN};
+use super::ids::pid;
+use super::ids::submessage::{
+    ACKNACK, DATA, DATA_FRAG, GAP, HEARTBEAT, HEARTBEAT_FRAG, INFO_DST, INFO_TS, NACK_FRAG, PAD,
+};
+use super::subject::Addressee;
 
 /// Builtin writers and their readers (RTPS 2.5, table 9.2): SPDP, SEDP publications and
 /// subscriptions, participant messages.
@@ -17,29 +25,45 @@ const BUILTIN: [([u8; 4], [u8; 4]); 4] = [
 const WRITER: [u8; 4] = [0, 0, 1, 0x03];
 const READER: [u8; 4] = [0, 0, 1, 0x04];
 
+const PARTICIPANT: [u8; 4] = [0, 0, 1, 0xc1];
+
+// DATA and DATA_FRAG begin with unused flags, and the distance to their inline QoS.
+const DATA_START: [u8; 4] = [0, 0, 16, 0];
+const DATA_FRAG_START: [u8; 4] = [0, 0, 28, 0];
+
+/// This encapsulation is a parameter list in little endian.
+const PL_CDR_LE: u8 = 3;
+
+/// What a discovery message is about. The discriminant is an index into [`BUILTIN`].
+#[derive(Clone, Copy, PartialEq)]
+enum Entity {
+    Participant,
+    Writer,
+    Reader,
+}
+
 /// Builds one message.
-struct Message<'m, 'i> {
+struct MessageBuilder<'m, 'i> {
     input: &'m mut Input<'i>,
-    target: &'m Target,
+    addressee: &'m Addressee,
     prefix: [u8; 12],
 }
 
-/// One datagram.
-pub fn datagram(input: &mut Input<'_>, target: &Target) -> Vec<u8> {
+/// Generates one message, or sometimes mere noise.
+pub fn datagram(input: &mut Input<'_>, addressee: &Addressee) -> Vec<u8> {
     if input.chance(24) {
         return input.bytes(400).to_vec();
     }
     let mut prefix = *b"nobody here?";
     prefix[11] = input.below(4) as u8;
     if input.chance(24) {
-        prefix = target.prefix;
+        prefix = addressee.prefix;
     }
     let mut out = b"RTPS\x02\x04\x01\x12".to_vec();
     out.extend_from_slice(&prefix);
-    let mut message = Message { input, target, prefix };
+    let mut message = MessageBuilder { input, addressee, prefix };
     for _ in 0..1 + message.input.below(5) {
-        let part = message.submessage();
-        out.extend_from_slice(&part);
+        out.extend(message.submessage());
     }
     if input.chance(16) {
         out.truncate(out.len() - input.below(out.len()));
@@ -47,23 +71,28 @@ pub fn datagram(input: &mut Input<'_>, target: &Target) -> Vec<u8> {
     out
 }
 
-impl Message<'_, '_> {
+impl MessageBuilder<'_, '_> {
     fn submessage(&mut self) -> Vec<u8> {
         match self.input.below(12) {
-            0 => self.part(0x0e, 0, &self.target.prefix.clone()), // INFO_DST
+            0 => self.with_header(INFO_DST, 0, &self.addressee.prefix.clone()),
             1 => {
                 let time = [self.number().to_le_bytes(), self.number().to_le_bytes()].concat();
-                self.part(0x09, 0, &time) // INFO_TS
+                self.with_header(INFO_TS, 0, &time)
             }
             2 => {
                 let id = self.input.next() as u8;
                 let noise = self.input.bytes(80).to_vec();
-                // A fragment's declared size causes an allocation, so fragments are generated separately below.
-                self.part(if matches!(id, 0x16 | 0x13) { 0x01 } else { id }, 0, &noise)
+                // A fragment's declared size causes an allocation, so fragments are generated
+                // separately below.
+                self.with_header(
+                    if matches!(id, DATA_FRAG | HEARTBEAT_FRAG) { PAD } else { id },
+                    0,
+                    &noise,
+                )
             }
-            3 | 4 => self.data(0),
-            5 => self.data(1),
-            6 => self.data(2),
+            3 | 4 => self.announcement(Entity::Participant),
+            5 => self.announcement(Entity::Writer),
+            6 => self.announcement(Entity::Reader),
             7 => self.user_data(),
             8 => self.heartbeat(),
             9 => self.acknack(),
@@ -72,12 +101,12 @@ impl Message<'_, '_> {
         }
     }
 
-    /// A submessage, sometimes with a wrong length.
-    fn part(&mut self, id: u8, flags: u8, body: &[u8]) -> Vec<u8> {
+    /// Completes a submessage, sometimes with a wrong length or wrong flags.
+    fn with_header(&mut self, id: u8, flags: u8, body: &[u8]) -> Vec<u8> {
         let length =
             if self.input.chance(24) { self.input.next() as u16 } else { body.len() as u16 };
         let flags = if self.input.chance(24) { self.input.next() as u8 } else { flags };
-        let mut out = vec![id, flags | 1];
+        let mut out = vec![id, flags | LITTLE_ENDIAN];
         out.extend_from_slice(&length.to_le_bytes());
         out.extend_from_slice(body);
         out
@@ -110,43 +139,50 @@ impl Message<'_, '_> {
     }
 
     /// Reader and writer of one pair, builtin or user.
-    fn ends(&mut self) -> Vec<u8> {
+    fn entity_ids(&mut self) -> Vec<u8> {
         let (writer, reader) = match self.input.below(5) {
-            4 => (WRITER, *self.target.reader.0.last_chunk::<4>().unwrap_or(&READER)),
+            4 => (WRITER, *self.addressee.reader.0.last_chunk::<4>().unwrap_or(&READER)),
             n => BUILTIN[n],
         };
         let reader = if self.input.chance(6) { [0; 4] } else { reader };
         [reader, writer].concat()
     }
 
-    /// DATA of builtin endpoint `of`: a participant, a writer or a reader that does not exist.
-    fn data(&mut self, of: usize) -> Vec<u8> {
-        let (writer, reader) = BUILTIN[of];
-        let mut body = vec![0, 0, 16, 0];
+    /// Generates the DATA that announces a participant, a writer or a reader that does not exist.
+    fn announcement(&mut self, entity: Entity) -> Vec<u8> {
+        let (writer, reader) = BUILTIN[entity as usize];
+        let mut body = DATA_START.to_vec();
         body.extend_from_slice(&[reader, writer].concat());
         body.extend_from_slice(&self.sequence());
-        let mut flags = 0x04;
+        let mut flags = HAS_DATA;
         if self.input.chance(6) {
             // Inline QoS: key hash and status, a dispose perhaps.
             let mut qos = Vec::new();
-            let guid = self.guid(of);
-            self.parameter(&mut qos, 0x70, &guid);
+            let guid = self.guid(entity);
+            self.parameter(&mut qos, pid::KEY_HASH, &guid);
             let status = [0, 0, 0, self.input.below(4) as u8];
-            self.parameter(&mut qos, 0x71, &status);
-            self.parameter(&mut qos, 0x01, &[]);
+            self.parameter(&mut qos, pid::STATUS_INFO, &status);
+            self.parameter(&mut qos, pid::SENTINEL, &[]);
             body.extend_from_slice(&qos);
-            flags = [0x06, 0x0a, 0x02][self.input.below(3)];
+            flags = HAS_QOS | self.input.pick(&[HAS_DATA, HAS_KEY, 0]);
         }
-        let header = if self.input.chance(16) { self.input.below(12) as u8 } else { 3 };
-        body.extend_from_slice(&[0, header, 0, 0]);
-        let list = if of == 0 { self.participant() } else { self.endpoint(of) };
+
+        let encapsulation =
+            if self.input.chance(16) { self.input.below(12) as u8 } else { PL_CDR_LE };
+        body.extend_from_slice(&[0, encapsulation, 0, 0]);
+        let list =
+            if entity == Entity::Participant { self.participant() } else { self.endpoint(entity) };
         body.extend_from_slice(&list);
-        self.part(0x15, flags, &body)
+        self.with_header(DATA, flags, &body)
     }
 
-    fn guid(&mut self, of: usize) -> Vec<u8> {
-        let entity = [[0, 0, 1, 0xc1], WRITER, READER][of.min(2)];
-        let mut guid = [&self.prefix[..], &entity].concat();
+    fn guid(&mut self, entity: Entity) -> Vec<u8> {
+        let id = match entity {
+            Entity::Participant => PARTICIPANT,
+            Entity::Writer => WRITER,
+            Entity::Reader => READER,
+        };
+        let mut guid = [&self.prefix[..], &id].concat();
         if self.input.chance(24) {
             guid[self.input.below(16)] = self.input.next() as u8;
         }
@@ -154,19 +190,17 @@ impl Message<'_, '_> {
     }
 
     /// A parameter whose id and length may be wrong.
-    fn parameter(&mut self, list: &mut Vec<u8>, id: u16, value: &[u8]) {
-        let locator = matches!(id, 0x2f..=0x33 | 0x48);
-        let (mut id, mut value) = (id, value.to_vec());
+    fn parameter(&mut self, list: &mut Vec<u8>, mut id: u16, value: &[u8]) {
+        // The receiver sends to the addresses that it learns, so their bytes are not changed.
+        let is_locator = pid::is_locator(id);
+        let mut value = value.to_vec();
         let mut length = value.len() as u16;
         match self.input.below(48) {
             0 => return,
             1 => length = self.input.next() as u16,
-            2 if !locator => id = self.input.below(0x80) as u16 & !0x30,
-            3 if !locator && !value.is_empty() => {
-                let at = self.input.below(value.len());
-                value[at] = self.input.next() as u8;
-            }
-            4 if !locator => {
+            2 if !is_locator => id = self.input.below(0x80) as u16 & !0x30,
+            3 if !is_locator && !value.is_empty() => self.input.corrupt_byte(&mut value),
+            4 if !is_locator => {
                 value = self.input.bytes(40).to_vec();
                 length = value.len() as u16;
             }
@@ -191,68 +225,75 @@ impl Message<'_, '_> {
     /// SPDP (RTPS 2.5, 8.5.3), with a locator that nothing listens on.
     fn participant(&mut self) -> Vec<u8> {
         let mut list = Vec::new();
-        let guid = self.guid(0);
+        let guid = self.guid(Entity::Participant);
         let locator = [&[1, 0, 0, 0, 9, 0, 0, 0][..], &[0; 12], &[127, 0, 0, 1]].concat();
         let lease = [self.number().to_le_bytes(), [0; 4]].concat();
-        self.parameter(&mut list, 0x15, &[2, 4, 0, 0]);
-        self.parameter(&mut list, 0x16, &[1, 0x0f, 0, 0]);
-        self.parameter(&mut list, 0x50, &guid);
-        for id in [0x31, 0x32] {
+        self.parameter(&mut list, pid::PROTOCOL_VERSION, &[2, 4, 0, 0]);
+        self.parameter(&mut list, pid::VENDOR_ID, &[1, 0x0f, 0, 0]);
+        self.parameter(&mut list, pid::PARTICIPANT_GUID, &guid);
+        for id in [pid::DEFAULT_UNICAST_LOCATOR, pid::METATRAFFIC_UNICAST_LOCATOR] {
             self.parameter(&mut list, id, &locator);
         }
-        self.parameter(&mut list, 0x02, &lease);
-        self.parameter(&mut list, 0x58, &[0x3f, 0x0c, 0, 0]);
-        self.text(&mut list, 0x62, "nobody");
-        self.parameter(&mut list, 0x01, &[]);
+        self.parameter(&mut list, pid::LEASE_DURATION, &lease);
+        self.parameter(&mut list, pid::BUILTIN_ENDPOINT_SET, &[0x3f, 0x0c, 0, 0]);
+        self.text(&mut list, pid::ENTITY_NAME, "nobody");
+        self.parameter(&mut list, pid::SENTINEL, &[]);
         list
     }
 
     /// SEDP (RTPS 2.5, 8.5.4): a writer or reader of the topic the participant reads.
-    fn endpoint(&mut self, of: usize) -> Vec<u8> {
+    fn endpoint(&mut self, entity: Entity) -> Vec<u8> {
         let mut list = Vec::new();
-        let guid = self.guid(of);
+        let guid = self.guid(entity);
         let kind = [self.input.below(4) as u8, 0, 0, 0];
-        self.parameter(&mut list, 0x5a, &guid);
-        self.text(&mut list, 0x05, "fuzz");
-        self.text(&mut list, 0x07, "Fuzz");
-        // Reliability, durability, history, resource limits, deadline, liveliness, ownership,
-        // destination order, presentation, lifespan, partition, representation.
-        let (block, depth) = (self.number().to_le_bytes(), self.number().to_le_bytes());
-        let reliable = [[1 + kind[0] % 2, 0, 0, 0], block, depth].concat();
-        self.parameter(&mut list, 0x1a, &reliable);
-        for id in [0x1d, 0x1f, 0x25] {
+        self.parameter(&mut list, pid::ENDPOINT_GUID, &guid);
+        self.text(&mut list, pid::TOPIC_NAME, "fuzz");
+        self.text(&mut list, pid::TYPE_NAME, "Fuzz");
+
+        let blocking_seconds = self.number().to_le_bytes();
+        let blocking_fraction = self.number().to_le_bytes();
+        let reliable = [[1 + kind[0] % 2, 0, 0, 0], blocking_seconds, blocking_fraction].concat();
+        self.parameter(&mut list, pid::RELIABILITY, &reliable);
+        for id in [pid::DURABILITY, pid::OWNERSHIP, pid::DESTINATION_ORDER] {
             if self.input.chance(2) {
                 self.parameter(&mut list, id, &kind);
             }
         }
-        for (id, words) in
-            [(0x40, 2), (0x41, 3), (0x23, 2), (0x1b, 3), (0x21, 2), (0x2b, 2), (0x29, 3), (0x73, 2)]
-        {
+        for (id, words) in [
+            (pid::HISTORY, 2),
+            (pid::RESOURCE_LIMITS, 3),
+            (pid::DEADLINE, 2),
+            (pid::LIVELINESS, 3),
+            (pid::PRESENTATION, 2),
+            (pid::LIFESPAN, 2),
+            (pid::PARTITION, 3),
+            (pid::DATA_REPRESENTATION, 2),
+        ] {
             if self.input.chance(3) {
                 let value: Vec<u8> = (0..words).flat_map(|_| self.number().to_le_bytes()).collect();
                 self.parameter(&mut list, id, &value);
             }
         }
-        self.parameter(&mut list, 0x01, &[]);
+        self.parameter(&mut list, pid::SENTINEL, &[]);
         list
     }
 
     /// DATA of the fake participant's user writer.
     fn user_data(&mut self) -> Vec<u8> {
-        let reader = *self.target.reader.0.last_chunk::<4>().unwrap_or(&READER);
-        let mut body = vec![0, 0, 16, 0];
+        let reader = *self.addressee.reader.0.last_chunk::<4>().unwrap_or(&READER);
+        let mut body = DATA_START.to_vec();
         body.extend_from_slice(&[reader, WRITER].concat());
         body.extend_from_slice(&self.sequence());
         body.extend_from_slice(&[0, self.input.below(12) as u8, 0, self.input.below(4) as u8]);
         body.extend_from_slice(self.input.bytes(64));
-        let flags = [0x04, 0x04, 0x08, 0x0c, 0x00][self.input.below(5)];
-        self.part(0x15, flags, &body)
+        let flags = self.input.pick(&[HAS_DATA, HAS_DATA, HAS_KEY, HAS_DATA | HAS_KEY, 0]);
+        self.with_header(DATA, flags, &body)
     }
 
     fn heartbeat(&mut self) -> Vec<u8> {
-        let body = [self.ends(), self.range(), self.number().to_le_bytes().to_vec()];
+        let body = [self.entity_ids(), self.range(), self.number().to_le_bytes().to_vec()];
         let flags = self.input.below(8) as u8;
-        self.part(0x07, flags, &body.concat())
+        self.with_header(HEARTBEAT, flags, &body.concat())
     }
 
     /// A set of sequence or fragment numbers: base, count, bits.
@@ -271,7 +312,7 @@ impl Message<'_, '_> {
     }
 
     fn acknack(&mut self) -> Vec<u8> {
-        let mut body = self.ends();
+        let mut body = self.entity_ids();
         body.extend_from_slice(&self.sequence());
         let fragments = self.input.chance(3);
         if fragments {
@@ -285,30 +326,31 @@ impl Message<'_, '_> {
         body.extend_from_slice(&self.bits());
         body.extend_from_slice(&self.number().to_le_bytes());
         let flags = self.input.below(4) as u8;
-        self.part(if fragments { 0x12 } else { 0x06 }, flags, &body)
+        self.with_header(if fragments { NACK_FRAG } else { ACKNACK }, flags, &body)
     }
 
     fn gap(&mut self) -> Vec<u8> {
-        let body = [self.ends(), self.range(), self.bits()].concat();
-        self.part(0x08, 0, &body)
+        let body = [self.entity_ids(), self.range(), self.bits()].concat();
+        self.with_header(GAP, 0, &body)
     }
 
     /// DATA_FRAG or HEARTBEAT_FRAG of a sample of at most 64 KiB. Larger ones are a known fault.
     fn fragment(&mut self) -> Vec<u8> {
-        let mut body = self.ends();
+        let mut body = self.entity_ids();
         body.extend_from_slice(&self.sequence());
         body.extend_from_slice(&self.number().to_le_bytes());
         if self.input.chance(4) {
             body.extend_from_slice(&self.number().to_le_bytes());
-            return self.part(0x13, 0, &body);
+            return self.with_header(HEARTBEAT_FRAG, 0, &body);
         }
-        let (count, size) =
-            (self.input.below(4) as u16, self.input.next() as u16 >> self.input.below(16));
+
+        let count = self.input.below(4) as u16;
+        let size = self.input.next() as u16 >> self.input.below(16);
         body.extend_from_slice(&[count.to_le_bytes(), size.to_le_bytes()].concat());
         body.extend_from_slice(&(self.number() & 0xffff).to_le_bytes());
         body.extend_from_slice(self.input.bytes(300));
-        let body = [&[0, 0, 28, 0][..], &body].concat();
+        let body = [&DATA_FRAG_START[..], &body].concat();
         let flags = [0, 4, 2][self.input.below(3)];
-        self.part(0x16, flags, &body)
+        self.with_header(DATA_FRAG, flags, &body)
     }
 }

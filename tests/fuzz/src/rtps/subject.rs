@@ -1,4 +1,5 @@
-//! The participant under test, and a second one that checks that it still receives.
+//! The participant under test, the *subject*, and a second one, the *neighbour*, which checks that
+//! it still receives.
 
 use std::net::UdpSocket;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ pub struct Subject {
 }
 
 /// What a generated message can refer to.
-pub struct Target {
+pub struct Addressee {
     pub prefix: Prefix,
     pub reader: Guid,
 }
@@ -34,7 +35,7 @@ pub struct Target {
 struct Received {
     writer: Mutex<Option<Guid>>,
     last: Mutex<u64>,
-    news: Condvar,
+    changed: Condvar,
 }
 
 impl Sink for Received {
@@ -46,19 +47,19 @@ impl Sink for Received {
     }
     fn deliver(&self, sample: DdsSample) {
         if *self.writer.lock() == Some(sample.writer)
-            && let Some(number) = sample.payload.get(4..).and_then(|b| b.first_chunk::<8>())
+            && let Some(number) = sample.payload.get(4..).and_then(|body| body.first_chunk::<8>())
         {
             *self.last.lock() = u64::from_le_bytes(*number);
         }
     }
     fn flush(&self) {
-        self.news.notify_all();
+        self.changed.notify_all();
     }
 }
 
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-fn wait(what: &str, mut done: impl FnMut() -> bool) {
+fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
     let start = Instant::now();
     while !done() {
         assert!(start.elapsed() < RECEIVE_TIMEOUT, "timed out waiting for {what}");
@@ -67,7 +68,7 @@ fn wait(what: &str, mut done: impl FnMut() -> bool) {
 }
 
 /// The unicast ports of a domain that are in use (RTPS 2.5, 9.6.2.3).
-fn taken(domain: u16) -> Vec<u16> {
+fn ports_in_use(domain: u16) -> Vec<u16> {
     let base = 7400 + 250 * domain;
     (base + 10..base + 250).filter(|port| UdpSocket::bind(("0.0.0.0", *port)).is_err()).collect()
 }
@@ -78,11 +79,16 @@ impl Subject {
         let start = |name| {
             DdsParticipant::start(DdsOptions::new(domain, name)).expect("a participant starts")
         };
-        let before = taken(domain);
+
+        // The subject's ports are those that become busy when it starts.
+        let before = ports_in_use(domain);
         let participant = start("victim");
-        let ports: Vec<u16> = taken(domain).into_iter().filter(|p| !before.contains(p)).collect();
-        // Use the port for user traffic: the neighbour's samples arrive there too, so they queue behind the fuzzed datagrams.
+        let ports: Vec<u16> =
+            ports_in_use(domain).into_iter().filter(|port| !before.contains(port)).collect();
+        // Use the port for user traffic: the neighbour's samples arrive there too, so they queue
+        // behind the fuzzed datagrams.
         let port = *ports.iter().max().expect("a participant listens");
+
         let neighbour = start("neighbour");
         let mut spec = EndpointSpec::new("fuzz", "Fuzz", false);
         spec.qos = Qos::reliable();
@@ -90,7 +96,7 @@ impl Subject {
         let reader = participant.reader(&spec, received.clone()).expect("a reader");
         let probe = neighbour.writer(&spec).expect("a writer");
         *received.writer.lock() = Some(probe.guid());
-        wait("a match", || !probe.matched().is_empty() && !reader.matched().is_empty());
+        wait_until("a match", || !probe.matched().is_empty() && !reader.matched().is_empty());
         Self {
             participant,
             reader,
@@ -103,8 +109,8 @@ impl Subject {
         }
     }
 
-    pub fn target(&self) -> Target {
-        Target { prefix: self.participant.prefix(), reader: self.reader.guid() }
+    pub fn addressee(&self) -> Addressee {
+        Addressee { prefix: self.participant.prefix(), reader: self.reader.guid() }
     }
 
     pub fn inject(&self, datagram: &[u8]) {
@@ -120,9 +126,10 @@ impl Subject {
             let body = [&[0, 1, 0, 0][..], &number.to_le_bytes()].concat();
             let sent = self.probe.write(Bytes::from(body), KeyHash::default(), 0);
             assert!(sent.is_ok(), "the neighbour cannot write: {sent:?}");
+
             let mut last = self.received.last.lock();
             while *last < number {
-                if self.received.news.wait_for(&mut last, Duration::from_secs(2)).timed_out() {
+                if self.received.changed.wait_for(&mut last, Duration::from_secs(2)).timed_out() {
                     break;
                 }
             }

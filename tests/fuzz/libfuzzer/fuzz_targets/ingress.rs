@@ -1,5 +1,0 @@
-#![no_main]
-
-use libfuzzer_sys::fuzz_target;
-
-fuzz_target!(init: tidewire_fuzz::begin("ingress"), |data: &[u8]| tidewire_fuzz::run("ingress", data));
