@@ -55,9 +55,9 @@ impl Cgroup {
     /// # Errors
     /// The caller is not root, or the system has no cgroups.
     fn of(process: u32) -> io::Result<Self> {
-        let all = Path::new("/sys/fs/cgroup");
-        let is_v2 = all.join("cgroup.controllers").exists();
-        let parent = if is_v2 { all.to_owned() } else { all.join("cpu") };
+        let root = Path::new("/sys/fs/cgroup");
+        let is_v2 = root.join("cgroup.controllers").exists();
+        let parent = if is_v2 { root.to_owned() } else { root.join("cpu") };
         if is_v2 {
             std::fs::write(parent.join("cgroup.subtree_control"), "+cpu")?;
         }
@@ -84,7 +84,8 @@ impl Drop for Cgroup {
     }
 }
 
-/// A thread that suspends a process while that has used more than its quota. Drop it before the process is reaped.
+/// A thread that suspends a process while that has used more than its quota. Drop it before the
+/// process is reaped.
 #[derive(Debug)]
 pub struct Throttle {
     /// Closing it ends the thread.
@@ -115,27 +116,38 @@ impl Throttle {
 impl Drop for Throttle {
     fn drop(&mut self) {
         self.quotas = None;
-        let _ = self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
     }
 }
 
 /// A token bucket of CPU seconds that holds the quota of one period.
 fn throttle(process: Pid, quotas: &Receiver<f64>) -> io::Result<()> {
     let Ok(mut cores) = quotas.recv() else { return Ok(()) };
-    let (mut last, mut credit, mut is_stopped) =
-        ((Instant::now(), cpu_seconds(process)?), 0.0, false);
+    let mut last_time = Instant::now();
+    let mut last_cpu = cpu_seconds(process)?;
+    let mut credit = 0.0;
+    let mut is_stopped = false;
     loop {
         match quotas.recv_timeout(THROTTLE_INTERVAL) {
             Ok(quota) => cores = quota,
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
         }
-        let now = (Instant::now(), cpu_seconds(process)?);
-        credit += (now.0 - last.0).as_secs_f64() * cores - (now.1 - last.1);
+
+        let time = Instant::now();
+        let cpu = cpu_seconds(process)?;
+        let earned = (time - last_time).as_secs_f64() * cores;
+        let spent = cpu - last_cpu;
+        credit += earned - spent;
         credit = f64::min(credit, cores * QUOTA_PERIOD_US as f64 / 1e6);
-        last = now;
-        if is_stopped != (credit < 0.0) {
-            is_stopped = !is_stopped;
+        last_time = time;
+        last_cpu = cpu;
+
+        let is_overdrawn = credit < 0.0;
+        if is_stopped != is_overdrawn {
+            is_stopped = is_overdrawn;
             kill_process(process, if is_stopped { Signal::STOP } else { Signal::CONT })?;
         }
     }
@@ -143,7 +155,8 @@ fn throttle(process: Pid, quotas: &Receiver<f64>) -> io::Result<()> {
 
 /// The CPU time of all threads of a process. `/proc` has it only in steps of 10 ms.
 fn cpu_seconds(process: Pid) -> io::Result<f64> {
-    let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+    let mut clock = 0;
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: it only writes to the variable.
     match unsafe { libc::clock_getcpuclockid(process.as_raw_nonzero().get(), &mut clock) } {
         0 => {}

@@ -1,3 +1,6 @@
+//! The result of a benchmark, and the order of its runs. A *side* is Tidewire or a *peer* that it
+//! is compared with. In each *round*, every side has one run.
+
 use serde::Serialize;
 
 /// One measured quantity, ours beside a peer's. The fields' names are keys of the JSON output.
@@ -5,7 +8,7 @@ use serde::Serialize;
 pub struct Figure {
     /// What was measured, with the size.
     pub name: String,
-    /// `ns`, `1/s`, `B`.
+    /// The unit of `ours` and `theirs`, such as `ns` or `1/s`.
     pub unit: &'static str,
     /// Median of our runs. Without runs it is NaN, and so are the ratios.
     pub ours: f64,
@@ -54,16 +57,21 @@ pub(crate) fn quantile(values: &[f64], part: f64) -> f64 {
     let place = part * last as f64;
     let below = values[place.floor() as usize];
     let above = values[place.ceil() as usize];
-    // Neither may be finite.
+    // Interpolating between two equal infinities would give NaN.
     if below == above { below } else { below + (above - below) * place.fract() }
 }
 
-/// The rounds and sides (0: ours, 1: the peer's) of interleaved runs. The sides take turns to go first.
+/// This is Tidewire's index among the sides.
+pub(crate) const OURS: usize = 0;
+
+/// The rounds and sides (0: ours, 1: the peer's) of interleaved runs. The sides take turns to go
+/// first.
 pub(crate) fn interleaved(runs: usize) -> impl Iterator<Item = (usize, usize)> {
     rotated(runs, 2)
 }
 
-/// The same for any number of sides. Each round begins with the side that came second in the one before.
+/// Works like [`interleaved`] for any number of sides. Each round begins with the side that came
+/// second in the one before.
 pub(crate) fn rotated(runs: usize, sides: usize) -> impl Iterator<Item = (usize, usize)> {
     (0..runs).flat_map(move |round| (0..sides).map(move |turn| (round, (round + turn) % sides)))
 }

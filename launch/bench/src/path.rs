@@ -9,15 +9,16 @@ use serde_json::Value;
 use tidewire_bus::latency::Stage;
 use tidewire_resources::report::Report;
 
+use crate::figure::OURS;
 use crate::{BenchError, Figure};
 
-/// Seconds of a run.
-const SECONDS: u32 = 10;
+const RUN_SECONDS: u32 = 10;
 
+/// The peer is the same demo with this flag.
 const PEER: &str = "--unmanaged";
 
 /// The topics of the pumps and the arm.
-const MACHINES: [&str; 5] = ["vibration", "current", "temperature", "imu", "joint_states"];
+const MACHINE_TOPICS: [&str; 5] = ["vibration", "current", "temperature", "imu", "joint_states"];
 
 /// The measurements of one run, in this order.
 const MEASUREMENTS: [(&str, &str); 8] = [
@@ -30,6 +31,11 @@ const MEASUREMENTS: [(&str, &str); 8] = [
     ("recorded", "1/s"),
     ("written and not recorded, in all runs", "samples"),
 ];
+
+const LOST_SAMPLES: usize = MEASUREMENTS.len() - 1;
+
+/// A run has a value for each of [`MEASUREMENTS`].
+type DemoRun = [f64; MEASUREMENTS.len()];
 
 fn fail(what: impl std::fmt::Display) -> BenchError {
     BenchError { bench: "path", what: what.to_string() }
@@ -58,75 +64,85 @@ pub fn run(
         let mut sides = [Vec::new(), Vec::new()];
         for round in 0..2 * runs {
             progress(&format!("{case}: run {} of {}", round + 1, 2 * runs));
-            let Ok(_load) = is_loaded.then(Load::start).transpose() else {
+            let Ok(_load) = is_loaded.then(CpuHogs::start).transpose() else {
                 note(
                     "there is no `stress-ng`, so nothing is measured under load: `apt-get install stress-ng`",
                 );
                 break;
             };
-            sides[round % 2].push(demo(tidewire, dir, round % 2 == 0)?);
+            let side = round % 2;
+            let is_managed = side == OURS;
+            sides[side].push(demo(tidewire, dir, is_managed)?);
         }
-        for (at, name) in names.into_iter().enumerate().filter(|(_, name)| name.contains(only)) {
-            let [ours, theirs] = sides.each_ref().map(|runs| {
-                let each = runs.iter().map(|run| run[at]);
-                // A median would hide a loss.
-                if at == MEASUREMENTS.len() - 1 {
-                    Vec::from_iter(each.reduce(|one, other| one + other))
-                } else {
-                    each.collect()
-                }
-            });
-            figures.push(Figure::of_runs(name, MEASUREMENTS[at].1, &ours, PEER, &theirs));
+        for (index, name) in names.into_iter().enumerate().filter(|(_, name)| name.contains(only)) {
+            let [ours, theirs] = sides.each_ref().map(|runs| values_of(runs, index));
+            let (_, unit) = MEASUREMENTS[index];
+            figures.push(Figure::of_runs(name, unit, &ours, PEER, &theirs));
         }
     }
     Ok(figures)
 }
 
-fn demo(
-    tidewire: &Path,
-    dir: &Path,
-    is_managed: bool,
-) -> Result<[f64; MEASUREMENTS.len()], BenchError> {
-    let out =
+/// Returns one measurement of each run. Losses are summed up, since a median would hide them.
+fn values_of(runs: &[DemoRun], measurement: usize) -> Vec<f64> {
+    let values = runs.iter().map(|run| run[measurement]);
+    if measurement == LOST_SAMPLES {
+        Vec::from_iter(values.reduce(|sum, lost| sum + lost))
+    } else {
+        values.collect()
+    }
+}
+
+fn demo(tidewire: &Path, dir: &Path, is_managed: bool) -> Result<DemoRun, BenchError> {
+    let folder =
         tempfile::tempdir_in(dir).map_err(|error| fail(format!("{}: {error}", dir.display())))?;
     let mut command = Command::new(tidewire);
-    command.args(["demo", "--json", "--for", &format!("{SECONDS}s"), "-o"]).arg(out.path());
-    command.arg(format!("target:=save:{}", out.path().join("view.rrd").display()));
-    let output = command.args((!is_managed).then_some(PEER)).output().map_err(fail)?;
+    command.args(["demo", "--json", "--for", &format!("{RUN_SECONDS}s"), "-o"]).arg(folder.path());
+    command.arg(format!("target:=save:{}", folder.path().join("view.rrd").display()));
+    if !is_managed {
+        command.arg(PEER);
+    }
+    let output = command.output().map_err(fail)?;
+
     let summary: Value = serde_json::from_slice(&output.stdout)
         .map_err(|_| fail(String::from_utf8_lossy(&output.stderr)))?;
     let report: Report =
-        serde_json::from_slice(&std::fs::read(out.path().join("latency.json")).map_err(fail)?)
+        serde_json::from_slice(&std::fs::read(folder.path().join("latency.json")).map_err(fail)?)
             .map_err(fail)?;
+    Ok(measurements(&summary, &report))
+}
+
+/// Reads a run from the summary that the demo has printed, and from its report of latencies.
+fn measurements(summary: &Value, report: &Report) -> DemoRun {
     let micros = |stage, reader: &str, topics: &[&str], share| {
         let wanted = |node: &str, topic: &str| node.ends_with(reader) && topics.contains(&topic);
         report.merged(stage, wanted).quantile(share).map_or(f64::NAN, |ns| ns as f64 / 1e3)
     };
-    let control = [&MACHINES[..], &["quotes", "trades"]].concat();
+    let control = [&MACHINE_TOPICS[..], &["quotes", "trades"]].concat();
     let total = |name: &str| {
         summary["topics"]
             .as_array()
             .into_iter()
             .flatten()
-            .filter_map(|it| it[name].as_f64())
+            .filter_map(|topic| topic[name].as_f64())
             .sum::<f64>()
     };
-    Ok([
+    [
         micros(Stage::Wake, "", &[""], 0.99),
         micros(Stage::Bus, "recorder", &control, 0.5),
         micros(Stage::Bus, "recorder", &control, 0.99),
         micros(Stage::Bus, "recorder", &control, 0.999),
-        micros(Stage::Bus, "recorder", &MACHINES, 0.99),
-        micros(Stage::Bus, "detector", &MACHINES, 0.99),
+        micros(Stage::Bus, "recorder", &MACHINE_TOPICS, 0.99),
+        micros(Stage::Bus, "detector", &MACHINE_TOPICS, 0.99),
         summary["samples_per_s"].as_f64().unwrap_or(f64::NAN),
         total("written") - total("queried"),
-    ])
+    ]
 }
 
 /// One busy process per CPU, until it is dropped or two minutes have passed.
-struct Load(Child);
+struct CpuHogs(Child);
 
-impl Load {
+impl CpuHogs {
     fn start() -> std::io::Result<Self> {
         let mut command = Command::new("stress-ng");
         command.args(["--cpu", "0", "--timeout", "120s"]).current_dir(std::env::temp_dir());
@@ -140,8 +156,9 @@ impl Load {
     }
 }
 
-impl Drop for Load {
+impl Drop for CpuHogs {
     fn drop(&mut self) {
-        let _ = (kill_process_group(Pid::from_child(&self.0), Signal::KILL), self.0.wait());
+        let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
+        let _ = self.0.wait();
     }
 }

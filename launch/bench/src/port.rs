@@ -5,7 +5,8 @@ use std::io;
 use std::net::TcpListener;
 use std::sync::{Mutex, PoisonError};
 
-/// A free TCP port of loopback. The kernel may offer one twice before its server listens, so none is returned twice.
+/// A free TCP port of loopback. The kernel may offer one twice before its server listens, so none
+/// is returned twice.
 pub(crate) fn free_port() -> io::Result<u16> {
     static RETURNED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     let mut held = Vec::new();
@@ -15,6 +16,7 @@ pub(crate) fn free_port() -> io::Result<u16> {
         if RETURNED.lock().unwrap_or_else(PoisonError::into_inner).insert(port) {
             return Ok(port);
         }
+        // While this port is bound, the kernel has to offer another.
         held.push(listener);
     }
 }

@@ -1,4 +1,5 @@
-//! A second process, controlled over its pipes with one line per command.
+//! Controls the *far* process of a benchmark over its pipes, with one line for each command and
+//! each answer. The parent uses [`FarProcess`], and the child the free functions.
 
 use std::fmt;
 use std::io::{BufRead, BufReader, Write};
@@ -6,8 +7,8 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use crate::BenchError;
 
-pub fn fail(what: String) -> BenchError {
-    BenchError { bench: "bus", what }
+pub fn fail(what: impl ToString) -> BenchError {
+    BenchError { bench: "bus", what: what.to_string() }
 }
 
 /// Writes a line to the parent process.
@@ -29,15 +30,15 @@ pub fn await_command(command: &str) -> Result<(), BenchError> {
     }
 }
 
-/// The other process.
-pub struct Far {
+/// The parent's handle on the child. Dropping it closes the child's input, and waits for its end.
+pub struct FarProcess {
     child: Child,
     /// Closing it ends the process.
     stdin: Option<ChildStdin>,
     stdout: BufReader<ChildStdout>,
 }
 
-impl Far {
+impl FarProcess {
     /// # Errors
     /// It cannot be started.
     pub fn start(mut command: Command) -> Result<Self, BenchError> {
@@ -46,9 +47,9 @@ impl Far {
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
-            .map_err(|e| fail(format!("cannot start the second process: {e}")))?;
+            .map_err(|error| fail(format!("cannot start the second process: {error}")))?;
         let (Some(stdin), Some(stdout)) = (child.stdin.take(), child.stdout.take()) else {
-            return Err(fail("the second process has no pipes".into()));
+            return Err(fail("the second process has no pipes"));
         };
         Ok(Self { child, stdin: Some(stdin), stdout: BufReader::new(stdout) })
     }
@@ -64,7 +65,7 @@ impl Far {
     pub fn send_command(&mut self, command: &str) -> Result<(), BenchError> {
         let gone = |why: &dyn fmt::Display| fail(format!("the second process is gone: {why}"));
         let stdin = self.stdin.as_mut().ok_or_else(|| gone(&"its input is closed"))?;
-        writeln!(stdin, "{command}").map_err(|e| gone(&e))
+        writeln!(stdin, "{command}").map_err(|error| gone(&error))
     }
 
     /// Reads its next line.
@@ -74,13 +75,13 @@ impl Far {
     pub fn read_line(&mut self) -> Result<String, BenchError> {
         let mut line = String::new();
         match self.stdout.read_line(&mut line) {
-            Ok(n) if n > 0 => Ok(line.trim_end().to_owned()),
-            _ => Err(fail("the second process ended early".into())),
+            Ok(length) if length > 0 => Ok(line.trim_end().to_owned()),
+            _ => Err(fail("the second process ended early")),
         }
     }
 }
 
-impl Drop for Far {
+impl Drop for FarProcess {
     fn drop(&mut self) {
         self.stdin = None;
         let _ = self.child.wait();

@@ -1,4 +1,5 @@
-//! Cyclone DDS without Tidewire: its C interface, with serialised samples on the `blob` type that `cyclors` brings.
+//! Cyclone DDS without Tidewire: its C interface, with serialised samples on the `blob` type that
+//! `cyclors` brings.
 //!
 //! All endpoints are RELIABLE and KEEP_ALL. Each keeps its participant alive.
 

@@ -13,12 +13,18 @@ pub(crate) struct Script {
     pub name: &'static str,
     /// The names and texts of its files. The first one is run.
     pub files: &'static [(&'static str, &'static str)],
-    /// For each kind of run: the unit of the measurement, and its peer.
-    pub kinds: &'static [(&'static str, &'static str, &'static str)],
+    pub kinds: &'static [RunKind],
+}
+
+/// The unit and the peer of the runs that a script labels with `name`.
+pub(crate) struct RunKind {
+    pub name: &'static str,
+    pub unit: &'static str,
+    pub peer: &'static str,
 }
 
 #[derive(Deserialize)]
-struct Run {
+struct ScriptRun {
     name: String,
     kind: String,
     ours: f64,
@@ -40,28 +46,33 @@ impl Script {
         for (name, text) in self.files {
             std::fs::write(scratch.path().join(name), text).map_err(|error| fail(&error))?;
         }
+
         let mut command = Command::new(python);
         command.arg(scratch.path().join(self.files[0].0)).args(args).stdout(Stdio::piped());
-        let cannot = |error| fail(&format!("cannot run {}: {error}", python.display()));
-        let mut child = command.spawn().map_err(cannot)?;
-        let mut all: Vec<Run> = Vec::new();
-        for line in child.stdout.take().into_iter().flat_map(|out| BufReader::new(out).lines()) {
-            match serde_json::from_str(&line.map_err(cannot)?) {
-                Ok(serde_json::Value::String(what)) => progress(&what),
-                run_json => {
-                    all.push(run_json.and_then(serde_json::from_value).map_err(|it| fail(&it))?)
-                }
+        let cannot_run = |error| fail(&format!("cannot run {}: {error}", python.display()));
+        let mut child = command.spawn().map_err(cannot_run)?;
+
+        let mut runs: Vec<ScriptRun> = Vec::new();
+        let output = child.stdout.take().expect("it is piped");
+        for line in BufReader::new(output).lines() {
+            match serde_json::from_str(&line.map_err(cannot_run)?).map_err(|error| fail(&error))? {
+                serde_json::Value::String(step) => progress(&step),
+                run => runs.push(serde_json::from_value(run).map_err(|error| fail(&error))?),
             }
         }
-        if !child.wait().map_err(cannot)?.success() {
+        if !child.wait().map_err(cannot_run)?.success() {
             return Err(fail(&"it has failed: see its output above"));
         }
-        let figure = |runs: &[Run]| {
-            let (_, unit, peer) = *self.kinds.iter().find(|(kind, ..)| *kind == runs[0].kind)?;
-            let (ours, theirs): (Vec<_>, Vec<_>) =
-                runs.iter().map(|it| (it.ours, it.theirs)).unzip();
-            Some(Figure::of_runs(&runs[0].name, unit, &ours, peer, &theirs))
-        };
-        Ok(all.chunk_by(|one, other| one.name == other.name).filter_map(figure).collect())
+
+        let measurements = runs.chunk_by(|a, b| a.name == b.name);
+        Ok(measurements.filter_map(|runs| self.figure(runs)).collect())
+    }
+
+    /// Combines the runs of one measurement, unless their kind is unknown.
+    fn figure(&self, runs: &[ScriptRun]) -> Option<Figure> {
+        let kind = self.kinds.iter().find(|kind| kind.name == runs[0].kind)?;
+        let ours: Vec<f64> = runs.iter().map(|run| run.ours).collect();
+        let theirs: Vec<f64> = runs.iter().map(|run| run.theirs).collect();
+        Some(Figure::of_runs(&runs[0].name, kind.unit, &ours, kind.peer, &theirs))
     }
 }

@@ -1,3 +1,5 @@
+//! iceoryx2 without Tidewire, as a contender of the bus benchmark on shared memory.
+
 use iceoryx2::port::publisher::Publisher;
 use iceoryx2::port::subscriber::Subscriber;
 use iceoryx2::port::update_connections::UpdateConnections;
@@ -5,12 +7,13 @@ use iceoryx2::prelude::*;
 
 use crate::BenchError;
 use crate::contender::{Contender, Endpoint, Role};
+use crate::process::fail;
 
 /// Raw iceoryx2: `[u8; N]` by publish-subscribe, blocking when the reader's queue is full. The
 /// number distinguishes runs.
 pub struct Raw<const N: usize>(pub u32);
 
-struct End<const N: usize> {
+struct IceoryxEndpoint<const N: usize> {
     publisher: Publisher<ipc::Service, [u8; N], ()>,
     subscriber: Subscriber<ipc::Service, [u8; N], ()>,
     _node: Node<ipc::Service>,
@@ -19,57 +22,58 @@ struct End<const N: usize> {
 /// A node that leaves signals to the process.
 pub fn node() -> Result<Node<ipc::Service>, BenchError> {
     let builder = NodeBuilder::new().signal_handling_mode(SignalHandlingMode::Disabled);
-    builder.create().map_err(|e| BenchError::of("bus")(&e))
+    builder.create().map_err(fail)
 }
 
 impl<const N: usize> Contender for Raw<N> {
     fn endpoint(&self, role: Role) -> Result<Box<dyn Endpoint + '_>, BenchError> {
-        self.end(role)
+        self.owned_endpoint(role)
     }
 }
 
 impl<const N: usize> Raw<N> {
     /// Creates an endpoint that does not borrow from it.
-    pub fn end(&self, role: Role) -> Result<Box<dyn Endpoint>, BenchError> {
-        let fail = BenchError::of("bus");
+    pub fn owned_endpoint(&self, role: Role) -> Result<Box<dyn Endpoint>, BenchError> {
         let node = node()?;
-        let service = |way: &str| {
-            let name = format!("tidewire-bench/{}/{N}/{way}", self.0);
-            node.service_builder(&name.as_str().try_into().map_err(|e| fail(&e))?)
+        let service = |topic: &str| {
+            let name = format!("tidewire-bench/{}/{N}/{topic}", self.0);
+            node.service_builder(&name.as_str().try_into().map_err(fail)?)
                 .publish_subscribe::<[u8; N]>()
                 .enable_safe_overflow(false)
-                .subscriber_max_buffer_size(256)
+                .subscriber_max_buffer_size(super::QUEUE_SAMPLES.into())
                 .open_or_create()
-                .map_err(|e| fail(&e))
+                .map_err(fail)
         };
-        let (out, back) = role.topics();
-        let publisher = service(out)?
+        let (outgoing, incoming) = role.topics();
+        let publisher = service(outgoing)?
             .publisher_builder()
             .backpressure_strategy(BackpressureStrategy::RetryUntilDelivered)
             .create()
-            .map_err(|e| fail(&e))?;
-        let subscriber =
-            service(back)?.subscriber_builder().buffer_size(256).create().map_err(|e| fail(&e))?;
-        Ok(Box::new(End { publisher, subscriber, _node: node }))
+            .map_err(fail)?;
+        let subscriber = service(incoming)?
+            .subscriber_builder()
+            .buffer_size(super::QUEUE_SAMPLES.into())
+            .create()
+            .map_err(fail)?;
+        Ok(Box::new(IceoryxEndpoint { publisher, subscriber, _node: node }))
     }
 }
 
-impl<const N: usize> Endpoint for End<N> {
+impl<const N: usize> Endpoint for IceoryxEndpoint<N> {
     fn send(&mut self, fill: u8) -> Result<(), BenchError> {
-        let fail = BenchError::of("bus");
-        let mut sample = self.publisher.loan_uninit().map_err(|e| fail(&e))?;
+        let mut sample = self.publisher.loan_uninit().map_err(fail)?;
         // SAFETY: writing bytes through the raw pointer of an uninitialised byte array initialises
         // it, and every byte of it is written before `assume_init`.
         let sample = unsafe {
             sample.payload_mut().as_mut_ptr().cast::<u8>().write_bytes(fill, N);
             sample.assume_init()
         };
-        sample.send().map_err(|e| fail(&e))?;
+        sample.send().map_err(fail)?;
         Ok(())
     }
 
     fn poll(&mut self) -> Result<Option<u64>, BenchError> {
-        let sample = self.subscriber.receive().map_err(|e| BenchError::of("bus")(&e))?;
+        let sample = self.subscriber.receive().map_err(fail)?;
         Ok(sample.map(|sample| super::sum(sample.payload())))
     }
 

@@ -29,7 +29,9 @@
 mod cyclone;
 mod far;
 mod iceoryx;
+mod job;
 mod ours;
+mod passthrough;
 mod rustdds;
 mod wake;
 
@@ -41,8 +43,9 @@ use tidewire_bus::testing::Domain;
 
 use crate::contender::Measure::{self, Latency, Throughput, Wake};
 use crate::figure::interleaved;
+use crate::process::fail;
 use crate::{BenchError, Figure};
-use far::{Job, Kind};
+use job::{Job, KB, KB_64, MB, Transport};
 
 const ROUNDS: usize = 20_000;
 const DDS_ROUNDS: usize = 4_000;
@@ -50,6 +53,9 @@ const DDS_ROUNDS: usize = 4_000;
 /// Samples after which a batching raw Cyclone writer is flushed; divides the number sent.
 #[cfg(feature = "cyclone")]
 const BATCH_SAMPLES: usize = 32;
+
+/// Contenders with a bounded queue or history all keep this many samples.
+const QUEUE_SAMPLES: u16 = 256;
 
 /// The timeout of one blocking wait for samples.
 const WAIT_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(1);
@@ -65,60 +71,20 @@ pub fn run(
     far: &dyn Fn(&str) -> Command,
     progress: &mut dyn FnMut(&str),
 ) -> Result<Vec<Figure>, BenchError> {
-    const KB: usize = 1 << 10;
-    let shm = |bytes| [Kind::Ours { bytes, dds: false }, Kind::Iceoryx { bytes }];
-    let dds = [Kind::Ours { bytes: 64, dds: true }, Kind::RustDds { bytes: 64 }];
-    let waits = |bytes| [Kind::OursWaits { bytes }, Kind::RustDdsWaits { bytes }];
-    let all = [Kind::OursAll, Kind::RustDdsAll];
-    let keyed = [Kind::OursKeyed, Kind::RustDdsKeyed];
-    let woken = |peer| [Kind::OursWoken, peer];
-    let rows: Vec<(&str, &str, [Kind; 2], Measure)> = vec![
-        ("one-way latency, shared memory, 64 B", "ns", shm(64), Latency(10 * ROUNDS)),
-        ("throughput, shared memory, 64 B", "1/s", shm(64), Throughput(20 * ROUNDS)),
-        ("one-way latency, shared memory, 64 KB", "ns", shm(64 * KB), Latency(ROUNDS / 4)),
-        ("one-way latency, shared memory, 1 MB", "ns", shm(KB * KB), Latency(ROUNDS / 40)),
-        ("one-way latency, waiting reader, 64 B", "ns", woken(Kind::Futex), Latency(ROUNDS / 8)),
-        ("one-way latency, waiting reader, 64 B", "ns", woken(Kind::Events), Latency(ROUNDS / 8)),
-        ("one-way wake-up, shared memory, 64 B", "ns", woken(Kind::Futex), Wake(ROUNDS / 8)),
-        ("one-way wake-up, shared memory, 64 B", "ns", woken(Kind::Events), Wake(ROUNDS / 8)),
-        ("one-way latency, DDS loopback, 64 B, polled", "ns", dds, Latency(DDS_ROUNDS)),
-        ("one-way latency, DDS loopback, 64 B", "ns", waits(64), Latency(DDS_ROUNDS)),
-        ("one-way latency, DDS loopback, 64 B with key", "ns", keyed, Latency(DDS_ROUNDS)),
-        ("one-way latency, DDS loopback, 1 KB", "ns", waits(KB), Latency(DDS_ROUNDS)),
-        ("one-way latency, DDS loopback, 64 KB", "ns", waits(64 * KB), Latency(DDS_ROUNDS / 4)),
-        ("one-way latency, DDS loopback, 1 MB", "ns", waits(KB * KB), Latency(DDS_ROUNDS / 20)),
-        ("lossless rate, DDS loopback, 64 B", "1/s", all, Throughput(2 * ROUNDS)),
-        #[cfg(feature = "cyclone")]
-        ("one-way latency, Cyclone, 64 B", "ns", Kind::cyclone(64), Latency(3 * DDS_ROUNDS)),
-        #[cfg(feature = "cyclone")]
-        ("one-way latency, Cyclone, 1 KB", "ns", Kind::cyclone(KB), Latency(3 * DDS_ROUNDS)),
-        #[cfg(feature = "cyclone")]
-        ("one-way latency, Cyclone, 64 KB", "ns", Kind::cyclone(64 * KB), Latency(DDS_ROUNDS / 2)),
-        #[cfg(feature = "cyclone")]
-        ("one-way latency, Cyclone, 1 MB", "ns", Kind::cyclone(KB * KB), Latency(DDS_ROUNDS / 16)),
-        #[cfg(feature = "cyclone")]
-        ("throughput, Cyclone, 64 B", "1/s", Kind::cyclone(64), Throughput(10 * ROUNDS)),
-        #[cfg(feature = "cyclone")]
-        ("throughput, Cyclone, 64 B packed", "1/s", Kind::packed(), Throughput(20 * ROUNDS)),
-        #[cfg(feature = "cyclone")]
-        ("throughput, Cyclone, 1 KB", "1/s", Kind::cyclone(KB), Throughput(5 * ROUNDS)),
-        #[cfg(feature = "cyclone")]
-        ("throughput, Cyclone, 64 KB", "1/s", Kind::cyclone(64 * KB), Throughput(ROUNDS / 4)),
-        #[cfg(feature = "cyclone")]
-        ("throughput, Cyclone, 1 MB", "1/s", Kind::cyclone(KB * KB), Throughput(ROUNDS / 80)),
-    ];
-    let mut count = std::process::id();
+    // The number names a run's shared memory, so another benchmark process must start elsewhere.
+    let mut run_number = std::process::id();
     let mut figures = Vec::new();
-    for (name, unit, kinds, measure) in rows.into_iter().filter(|row| row.0.contains(only)) {
+    for (name, kinds, measure) in rows().into_iter().filter(|(name, ..)| name.contains(only)) {
+        let unit = if matches!(measure, Throughput(_)) { "1/s" } else { "ns" };
         let mut values = [Vec::new(), Vec::new()];
         for (round, side) in interleaved(runs) {
-            let who = ["tidewire", kinds[1].name()][side];
-            progress(&format!("{name}, run {} of {runs}: {who}", round + 1));
-            count = count.wrapping_add(1);
-            let domain = Domain::borrow().map_err(|e| BenchError::of("bus")(&e))?;
-            let job = Job { kind: kinds[side], measure, domain: domain.id(), run: count };
+            let contender = ["tidewire", kinds[1].name()][side];
+            progress(&format!("{name}, run {} of {runs}: {contender}", round + 1));
+            run_number = run_number.wrapping_add(1);
+            let domain = Domain::borrow().map_err(fail)?;
+            let job = Job { kind: kinds[side], measure, domain: domain.id(), run: run_number };
             values[side].push(match job.kind {
-                Kind::RustDdsAll => far::best_paced(job, far)?,
+                Transport::RustDdsAll => far::best_paced(job, far)?,
                 _ => far::measure(job, far)?,
             });
         }
@@ -126,6 +92,51 @@ pub fn run(
         figures.push(Figure::of_runs(name, unit, &ours, kinds[1].name(), &theirs));
     }
     Ok(figures)
+}
+
+/// Returns the name of each row, our contender and the peer, and what is measured on them.
+fn rows() -> Vec<(&'static str, [Transport; 2], Measure)> {
+    let shm = |bytes| [Transport::Ours { bytes, dds: false }, Transport::Iceoryx { bytes }];
+    let dds = [Transport::Ours { bytes: 64, dds: true }, Transport::RustDds { bytes: 64 }];
+    let waits = |bytes| [Transport::OursWaits { bytes }, Transport::RustDdsWaits { bytes }];
+    let keep_all = [Transport::OursAll, Transport::RustDdsAll];
+    let keyed = [Transport::OursKeyed, Transport::RustDdsKeyed];
+    let woken = |peer| [Transport::OursWoken, peer];
+    vec![
+        ("one-way latency, shared memory, 64 B", shm(64), Latency(10 * ROUNDS)),
+        ("throughput, shared memory, 64 B", shm(64), Throughput(20 * ROUNDS)),
+        ("one-way latency, shared memory, 64 KB", shm(KB_64), Latency(ROUNDS / 4)),
+        ("one-way latency, shared memory, 1 MB", shm(MB), Latency(ROUNDS / 40)),
+        ("one-way latency, waiting reader, 64 B", woken(Transport::Futex), Latency(ROUNDS / 8)),
+        ("one-way latency, waiting reader, 64 B", woken(Transport::Events), Latency(ROUNDS / 8)),
+        ("one-way wake-up, shared memory, 64 B", woken(Transport::Futex), Wake(ROUNDS / 8)),
+        ("one-way wake-up, shared memory, 64 B", woken(Transport::Events), Wake(ROUNDS / 8)),
+        ("one-way latency, DDS loopback, 64 B, polled", dds, Latency(DDS_ROUNDS)),
+        ("one-way latency, DDS loopback, 64 B", waits(64), Latency(DDS_ROUNDS)),
+        ("one-way latency, DDS loopback, 64 B with key", keyed, Latency(DDS_ROUNDS)),
+        ("one-way latency, DDS loopback, 1 KB", waits(KB), Latency(DDS_ROUNDS)),
+        ("one-way latency, DDS loopback, 64 KB", waits(KB_64), Latency(DDS_ROUNDS / 4)),
+        ("one-way latency, DDS loopback, 1 MB", waits(MB), Latency(DDS_ROUNDS / 20)),
+        ("lossless rate, DDS loopback, 64 B", keep_all, Throughput(2 * ROUNDS)),
+        #[cfg(feature = "cyclone")]
+        ("one-way latency, Cyclone, 64 B", Transport::cyclone(64), Latency(3 * DDS_ROUNDS)),
+        #[cfg(feature = "cyclone")]
+        ("one-way latency, Cyclone, 1 KB", Transport::cyclone(KB), Latency(3 * DDS_ROUNDS)),
+        #[cfg(feature = "cyclone")]
+        ("one-way latency, Cyclone, 64 KB", Transport::cyclone(KB_64), Latency(DDS_ROUNDS / 2)),
+        #[cfg(feature = "cyclone")]
+        ("one-way latency, Cyclone, 1 MB", Transport::cyclone(MB), Latency(DDS_ROUNDS / 16)),
+        #[cfg(feature = "cyclone")]
+        ("throughput, Cyclone, 64 B", Transport::cyclone(64), Throughput(10 * ROUNDS)),
+        #[cfg(feature = "cyclone")]
+        ("throughput, Cyclone, 64 B packed", Transport::packed(), Throughput(20 * ROUNDS)),
+        #[cfg(feature = "cyclone")]
+        ("throughput, Cyclone, 1 KB", Transport::cyclone(KB), Throughput(5 * ROUNDS)),
+        #[cfg(feature = "cyclone")]
+        ("throughput, Cyclone, 64 KB", Transport::cyclone(KB_64), Throughput(ROUNDS / 4)),
+        #[cfg(feature = "cyclone")]
+        ("throughput, Cyclone, 1 MB", Transport::cyclone(MB), Throughput(ROUNDS / 80)),
+    ]
 }
 
 /// Reads every byte.

@@ -1,11 +1,15 @@
+//! Tidewire's bus as a contender of the bus benchmark, on shared memory, RustDDS or Cyclone DDS.
+
 use std::marker::PhantomData;
 
 use tidewire_bus::{Backend, Participant, Reader, Transports, Writer};
 use tidewire_idl::{PlainCdr, TypeSupport};
 use tidewire_qos::{Duration, History, Qos, Reliability};
+use tidewire_types::bench::{Block1K, Block1M, Block64, Block64K, KeyedBlock64};
 
 use crate::BenchError;
 use crate::contender::{Contender, Endpoint, Role};
+use crate::process::fail;
 
 /// Our typed path: loan, fill in place, send; take on loan, read in place.
 pub struct Typed<T> {
@@ -13,11 +17,11 @@ pub struct Typed<T> {
     domain: u16,
     backend: Backend,
     /// LATENCY_BUDGET, within which samples may be batched.
-    budget: Duration,
+    latency_budget: Duration,
     /// Whether it waits for samples instead of polling.
     waits: bool,
     /// Whether the history is KEEP_ALL.
-    all: bool,
+    keep_all: bool,
     _type: PhantomData<fn() -> T>,
 }
 
@@ -28,10 +32,10 @@ impl<T> Typed<T> {
             transports: Transports { dds: true, shm: !dds },
             domain,
             backend: Backend::RustDds,
-            budget: Duration::ZERO,
+            latency_budget: Duration::ZERO,
             waits: false,
             // On shared memory every sample is counted; RustDDS keeps as many as its peer does.
-            all: !dds,
+            keep_all: !dds,
             _type: PhantomData,
         }
     }
@@ -46,115 +50,87 @@ impl<T> Typed<T> {
         Self { waits: true, ..Self::new(domain, true) }
     }
 
-    /// The same with KEEP_ALL.
-    pub fn all(domain: u16) -> Self {
-        Self { all: true, ..Self::waiting(domain) }
+    /// DDS only, waiting, with KEEP_ALL.
+    pub fn keep_all(domain: u16) -> Self {
+        Self { keep_all: true, ..Self::waiting(domain) }
     }
 
     /// DDS only, on Cyclone.
     #[cfg(feature = "cyclone")]
     pub fn cyclone(domain: u16) -> Self {
-        Self { backend: Backend::Cyclone, ..Self::all(domain) }
+        Self { backend: Backend::Cyclone, ..Self::keep_all(domain) }
     }
 
-    /// The same with several samples in a packet.
+    /// DDS only, on Cyclone, with several samples in a packet.
     #[cfg(feature = "cyclone")]
     pub fn packed(domain: u16) -> Self {
-        Self { budget: Duration::from_millis(2), ..Self::cyclone(domain) }
+        Self { latency_budget: Duration::from_millis(2), ..Self::cyclone(domain) }
     }
 }
 
-struct End<T: TypeSupport> {
+struct BusEndpoint<T: TypeSupport> {
     writer: Writer<T>,
     reader: Reader<T>,
-    /// To wait on, if the contender does not poll.
+    /// The participant to wait on, or `None` if the contender polls.
     waits: Option<Participant>,
 }
 
 /// A sample whose bytes can all be set and read: what both sides of the benchmark do.
-pub trait Bytes: PlainCdr + Default {
+pub trait ByteBlock: PlainCdr + Default {
     fn bytes(&self) -> &[u8];
     fn bytes_mut(&mut self) -> &mut [u8];
 }
 
-impl Bytes for tidewire_types::bench::Block64 {
-    fn bytes(&self) -> &[u8] {
-        &self.data
-    }
-    fn bytes_mut(&mut self) -> &mut [u8] {
-        &mut self.data
-    }
+macro_rules! impl_byte_block {
+    ($($block:ty),*) => {$(
+        impl ByteBlock for $block {
+            fn bytes(&self) -> &[u8] {
+                &self.data
+            }
+            fn bytes_mut(&mut self) -> &mut [u8] {
+                &mut self.data
+            }
+        }
+    )*};
 }
+impl_byte_block!(Block64, KeyedBlock64, Block1K, Block64K, Block1M);
 
-impl Bytes for tidewire_types::bench::KeyedBlock64 {
-    fn bytes(&self) -> &[u8] {
-        &self.data
-    }
-    fn bytes_mut(&mut self) -> &mut [u8] {
-        &mut self.data
-    }
-}
-
-impl Bytes for tidewire_types::bench::Block1K {
-    fn bytes(&self) -> &[u8] {
-        &self.data
-    }
-    fn bytes_mut(&mut self) -> &mut [u8] {
-        &mut self.data
-    }
-}
-
-impl Bytes for tidewire_types::bench::Block64K {
-    fn bytes(&self) -> &[u8] {
-        &self.data
-    }
-    fn bytes_mut(&mut self) -> &mut [u8] {
-        &mut self.data
-    }
-}
-
-impl Bytes for tidewire_types::bench::Block1M {
-    fn bytes(&self) -> &[u8] {
-        &self.data
-    }
-    fn bytes_mut(&mut self) -> &mut [u8] {
-        &mut self.data
-    }
-}
-
-impl<T: Bytes> Contender for Typed<T> {
+impl<T: ByteBlock> Contender for Typed<T> {
     fn endpoint(&self, role: Role) -> Result<Box<dyn Endpoint + '_>, BenchError> {
-        let fail = BenchError::of("bus");
         let participant = Participant::builder()
             .domain(self.domain)
             .name(if role == Role::Ping { "bench/ping" } else { "bench/pong" })
             .transports(self.transports)
             .dds(self.backend)
             .build()
-            .map_err(|e| fail(&e))?;
-        let (out, back) = role.topics();
-        let history = if self.all { History::KeepAll } else { History::KeepLast(256) };
-        // As long as the other contenders block.
+            .map_err(fail)?;
+        let (outgoing, incoming) = role.topics();
+        let history = if self.keep_all {
+            History::KeepAll
+        } else {
+            History::KeepLast(super::QUEUE_SAMPLES.into())
+        };
+        // The other contenders block for as long.
         let reliability = Reliability::Reliable { max_blocking_time: Duration::from_millis(1000) };
-        let qos = Qos { history, reliability, latency_budget: self.budget, ..Qos::reliable() };
-        let reader = participant.reader(back, &qos).map_err(|e| fail(&e))?;
-        let writer = participant.writer(out, &qos).map_err(|e| fail(&e))?;
+        let qos =
+            Qos { history, reliability, latency_budget: self.latency_budget, ..Qos::reliable() };
+        let reader = participant.reader(incoming, &qos).map_err(fail)?;
+        let writer = participant.writer(outgoing, &qos).map_err(fail)?;
         let waits = self.waits.then_some(participant);
-        Ok(Box::new(End::<T> { writer, reader, waits }))
+        Ok(Box::new(BusEndpoint::<T> { writer, reader, waits }))
     }
 }
 
-impl<T: Bytes> Endpoint for End<T> {
+impl<T: ByteBlock> Endpoint for BusEndpoint<T> {
     fn send(&mut self, fill: u8) -> Result<(), BenchError> {
-        let fail = BenchError::of("bus");
-        let mut loan = self.writer.loan().map_err(|e| fail(&e))?;
+        let mut loan = self.writer.loan().map_err(fail)?;
         loan.bytes_mut().fill(fill);
-        loan.send().map_err(|e| fail(&e))
+        loan.send().map_err(fail)
     }
 
     fn poll(&mut self) -> Result<Option<u64>, BenchError> {
         let take = || {
-            let sample = self.reader.take_loaned().map_err(|e| BenchError::of("bus")(&e))?;
+            let sample = self.reader.take_loaned().map_err(fail)?;
             Ok(sample.map(|sample| super::sum(sample.bytes())))
         };
         let Some(bus) = &self.waits else { return take() };

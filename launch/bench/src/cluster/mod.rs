@@ -2,8 +2,8 @@
 //!
 //! Each gets the same quota of this machine's CPUs. `replicas` adds recorders to one replica group,
 //! and `groups` adds groups. The rows are those of [`tsdb`](crate::tsdb). A row counts as written
-//! once it is acknowledged: then a majority of its group has it on disk. Not measured: networks, and
-//! separate disks.
+//! once it is acknowledged: then a majority of its group has it on disk. Not measured: networks,
+//! and separate disks.
 
 mod groups;
 mod recorders;
@@ -14,12 +14,13 @@ use std::time::Duration;
 
 use crate::tsdb::{Listener, Programs};
 use crate::{BenchError, Figure};
-use recorders::Bench;
+use recorders::ClusterBench;
 
 /// The size of the measurements of several groups.
 #[derive(Clone, Copy, Debug)]
 pub struct Scale {
-    /// A scan reads half as many rows. A run writes a twentieth for each group, or a 25th as new series.
+    /// A scan reads half as many rows. A run writes a twentieth for each group, or a 25th as new
+    /// series.
     pub rows: usize,
     /// The pause before the scans, in which recorders flush and compact their files.
     pub rest: Duration,
@@ -49,10 +50,10 @@ pub fn run(
     run_at(Scale::default(), runs, only, programs, scratch, listener)
 }
 
-/// The same at another scale.
+/// Works like [`run`] at another scale.
 ///
 /// # Errors
-/// As [`run`].
+/// It fails like [`run`].
 pub fn run_at(
     scale: Scale,
     runs: usize,
@@ -61,7 +62,7 @@ pub fn run_at(
     scratch: &Path,
     listener: &mut Listener<'_>,
 ) -> Result<Vec<Figure>, BenchError> {
-    let mut bench = Bench::new(programs, scratch, listener);
+    let mut bench = ClusterBench::new(programs, scratch, listener);
     let mut figures = Vec::new();
     if replicas::names().any(|name| name.contains(only)) {
         figures = replicas::measure(runs, &mut bench)?;

@@ -24,7 +24,7 @@ pub fn cpus() -> f64 {
 }
 
 /// What all measurements of a run share.
-pub struct Bench<'a, 'b> {
+pub struct ClusterBench<'a, 'b> {
     programs: &'a Programs<'a>,
     scratch: &'a Path,
     listener: &'a mut Listener<'b>,
@@ -32,7 +32,7 @@ pub struct Bench<'a, 'b> {
     method: &'static str,
 }
 
-impl<'a, 'b> Bench<'a, 'b> {
+impl<'a, 'b> ClusterBench<'a, 'b> {
     pub fn new(
         programs: &'a Programs<'a>,
         scratch: &'a Path,
@@ -58,7 +58,8 @@ impl<'a, 'b> Bench<'a, 'b> {
 
     fn quota(&mut self, process: u32) -> Result<CpuQuota, BenchError> {
         let quota = CpuQuota::of(process).map_err(fail)?;
-        if std::mem::replace(&mut self.method, quota.method()) != quota.method() {
+        if self.method != quota.method() {
+            self.method = quota.method();
             (self.listener.note)(&format!("CPU time is limited with {}", quota.method()));
         }
         Ok(quota)
@@ -80,6 +81,7 @@ impl Requests {
     }
 }
 
+/// The fields are dropped in their order, so the processes end before their cgroups and folder go.
 pub struct Recorders {
     servers: Vec<Server>,
     quotas: Vec<CpuQuota>,
@@ -91,7 +93,7 @@ impl Recorders {
     pub fn replicas(
         size: usize,
         clients: usize,
-        bench: &mut Bench<'_, '_>,
+        bench: &mut ClusterBench<'_, '_>,
     ) -> Result<Self, BenchError> {
         Self::start(&vec![None; size], size > 1, clients, bench)
     }
@@ -100,19 +102,25 @@ impl Recorders {
     pub fn groups(
         count: usize,
         clients: usize,
-        bench: &mut Bench<'_, '_>,
+        bench: &mut ClusterBench<'_, '_>,
     ) -> Result<Self, BenchError> {
-        let names: Vec<_> = (0..count).map(|at| Some(format!("g{at}"))).collect();
+        let names: Vec<_> = (0..count).map(|index| Some(format!("g{index}"))).collect();
         let mut recorders = Self::start(&names, true, clients, bench)?;
+        if count > 1 {
+            recorders.await_division(bench)?;
+        }
+        Ok(recorders)
+    }
+
+    /// Waits until each recorder reports that all groups have their share of the series.
+    fn await_division(&mut self, bench: &ClusterBench<'_, '_>) -> Result<(), BenchError> {
+        let count = self.servers.len();
         let deadline = Instant::now() + JOIN_TIMEOUT;
-        for server in recorders.servers.iter_mut().filter(|_| count > 1) {
+        for server in &mut self.servers {
             loop {
-                let status = server.query(&("/api/v1/cluster", Vec::new()))?.1;
-                let status: Value = serde_json::from_slice(&status).map_err(fail)?;
-                let groups = status["groups"].as_array().into_iter().flatten();
-                let owners = groups.filter(|group| group["share"].as_f64() > Some(0.0)).count();
-                let map = &status["map"];
-                if owners == count && map["moving"] == false && map["since"].is_null() {
+                let response = server.query(&("/api/v1/cluster", Vec::new()))?;
+                let status: Value = serde_json::from_slice(&response.body).map_err(fail)?;
+                if is_divided_among(count, &status) {
                     break;
                 }
                 if Instant::now() > deadline {
@@ -121,25 +129,27 @@ impl Recorders {
                 bench.pause(Duration::from_millis(50))?;
             }
         }
-        Ok(recorders)
+        Ok(())
     }
 
+    /// Starts a recorder for each entry of `groups`. All others join the first.
     fn start(
         groups: &[Option<String>],
         is_cluster: bool,
         clients: usize,
-        bench: &mut Bench<'_, '_>,
+        bench: &mut ClusterBench<'_, '_>,
     ) -> Result<Self, BenchError> {
-        let free = |_| crate::port::free_port().map(|port| format!("127.0.0.1:{port}"));
-        let addresses = groups.iter().map(free).collect::<Result<Vec<_>, _>>().map_err(fail)?;
+        let free_address = |_| crate::port::free_port().map(|port| format!("127.0.0.1:{port}"));
+        let addresses =
+            groups.iter().map(free_address).collect::<Result<Vec<_>, _>>().map_err(fail)?;
         let dir = disk::temp_dir(bench.scratch).map_err(fail)?;
         let mut recorders = Self { servers: Vec::new(), quotas: Vec::new(), dir };
-        for (at, (address, group)) in addresses.iter().zip(groups).enumerate() {
+        for (index, (address, group)) in addresses.iter().zip(groups).enumerate() {
             let mut options: Vec<&str> = Vec::new();
             if is_cluster {
                 options.extend(["--cluster", address]);
             }
-            if at > 0 {
+            if index > 0 {
                 options.extend(["--join", &addresses[0]]);
             }
             if let Some(group) = group {
@@ -147,7 +157,7 @@ impl Recorders {
             }
             let server = Server::start_with(
                 Database::Tidewire,
-                &format!("recorder-{at}"),
+                &format!("recorder-{index}"),
                 &options,
                 bench.programs,
                 recorders.dir.path(),
@@ -166,23 +176,24 @@ impl Recorders {
 
     /// Spreads the requests over all recorders. Returns rows per second.
     pub fn write(&mut self, requests: &Requests) -> Result<f64, BenchError> {
-        // In turn, so that rows arrive in the order of their times, as they do on a single recorder.
+        // The recorders get the requests in turn, so that rows arrive in the order of their times,
+        // as they do on a single recorder.
         let count = self.servers.len();
-        let part = |at| requests.bodies.iter().skip(at).step_by(count).cloned().collect();
+        let part = |index| requests.bodies.iter().skip(index).step_by(count).cloned().collect();
         let parts: Vec<Vec<Vec<u8>>> = (0..count).map(part).collect();
         let start = Instant::now();
         std::thread::scope(|scope| {
             let parts = self.servers.iter_mut().zip(&parts);
             let threads: Vec<_> =
                 parts.map(|(server, part)| scope.spawn(|| server.write(part))).collect();
-            let mut ends = threads.into_iter().map(|thread| thread.join());
-            ends.try_for_each(|end| end.map_err(|_| fail("a client panicked"))?)
+            let mut results = threads.into_iter().map(|thread| thread.join());
+            results.try_for_each(|result| result.map_err(|_| fail("a client panicked"))?)
         })?;
         Ok(requests.rows as f64 / start.elapsed().as_secs_f64())
     }
 
     /// Waits until no recorder compacts or scrubs a file, which would take a part of its quota.
-    pub fn await_idle(&self, bench: &Bench<'_, '_>) -> Result<(), BenchError> {
+    pub fn await_idle(&self, bench: &ClusterBench<'_, '_>) -> Result<(), BenchError> {
         let processes: Vec<u32> = self.servers.iter().map(Server::process).collect();
         usage::await_idle(&processes, IDLE_TIMEOUT, bench.listener.stop).map_err(fail)?;
         interrupted(bench.listener.stop)
@@ -190,14 +201,14 @@ impl Recorders {
 
     /// The duration of a query over all rows, in ms.
     pub fn scan(&mut self) -> Result<f64, BenchError> {
-        Ok(self.servers[0].query(&("/api/v1/sql", vec![("q", SCAN.to_owned())]))?.0)
+        Ok(self.servers[0].query(&("/api/v1/sql", vec![("q", SCAN.to_owned())]))?.ms)
     }
 
     /// Fails unless the cluster has exactly this many rows.
     pub fn expect_rows(&mut self, rows: usize) -> Result<(), BenchError> {
         let sql = "SELECT count(*) FROM \"bench.cpu\"";
         let params = vec![("q", sql.to_owned()), ("format", "csv".to_owned())];
-        let body = self.servers[0].query(&("/api/v1/sql", params))?.1;
+        let body = self.servers[0].query(&("/api/v1/sql", params))?.body;
         let body = String::from_utf8_lossy(&body);
         match body.lines().last().unwrap_or_default() {
             found if found.parse() == Ok(rows) => Ok(()),
@@ -207,8 +218,15 @@ impl Recorders {
 
     /// The resident memory of each recorder, in MiB.
     pub fn memory(&self) -> Result<Vec<f64>, BenchError> {
-        self.servers.iter().map(|server| Ok(server.memory()?[0])).collect()
+        self.servers.iter().map(|server| Ok(server.memory()?.current_mib)).collect()
     }
+}
+
+fn is_divided_among(count: usize, status: &Value) -> bool {
+    let groups = status["groups"].as_array().into_iter().flatten();
+    let owners = groups.filter(|group| group["share"].as_f64() > Some(0.0)).count();
+    let map = &status["map"];
+    owners == count && map["moving"] == false && map["since"].is_null()
 }
 
 impl Drop for Recorders {

@@ -12,14 +12,14 @@ pub const HOW_TO_INSTALL: &str = "run deploy/ddsperf.sh, which builds that of th
 
 /// How a reader is notified of samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
-    /// Called on the receive thread.
+pub enum ReadMode {
+    /// The receive thread calls the reader's code.
     Listener,
     /// A thread is woken by the receive thread.
     WaitSet,
 }
 
-impl Mode {
+impl ReadMode {
     pub fn name(self) -> &'static str {
         match self {
             Self::Listener => "listener",
@@ -29,7 +29,7 @@ impl Mode {
 }
 
 /// A process's CPUs, the same as for ours, and its arguments.
-type Part<'a> = (Side, &'a [&'a str]);
+type Invocation<'a> = (Side, &'a [&'a str]);
 
 #[derive(Clone, Debug)]
 pub struct Ddsperf(PathBuf);
@@ -38,7 +38,8 @@ pub struct Ddsperf(PathBuf);
 const SECONDS: &str = "3.5";
 
 impl Ddsperf {
-    /// The one given, or the first that exists: what `deploy/ddsperf.sh` has built, the system's.
+    /// Finds the given program. Without one, it prefers what `deploy/ddsperf.sh` has built to the
+    /// system's.
     pub fn find(given: Option<&Path>) -> Option<Self> {
         let cache = std::env::var_os("XDG_CACHE_HOME")
             .map(PathBuf::from)
@@ -58,44 +59,51 @@ impl Ddsperf {
     }
 
     /// Median one-way latency of samples of `bytes`, ns.
-    pub fn latency(&self, domain: u16, bytes: usize, mode: Mode) -> Result<f64, BenchError> {
+    pub fn latency(&self, domain: u16, bytes: usize, mode: ReadMode) -> Result<f64, BenchError> {
         let size = bytes.to_string();
-        let lines = self.both(
+        let lines = self.run_pair(
             domain,
             (Side::Far, &["pong", mode.name()]),
             (Side::Near, &["ping", "size", &size, mode.name()]),
         )?;
-        let found = lines.iter().filter_map(|line| microseconds_after(line, " 50% "));
-        value(found.skip(1).map(|micros| micros * 1e3).collect(), &lines)
+        let by_second = lines.iter().filter_map(|line| microseconds_after(line, " 50% "));
+        median_or_error(by_second.skip(1).map(|micros| micros * 1e3).collect(), &lines)
     }
 
     /// Samples of `bytes` that arrive per second while one process writes unthrottled.
-    pub fn throughput(&self, domain: u16, bytes: usize, mode: Mode) -> Result<f64, BenchError> {
+    pub fn throughput(&self, domain: u16, bytes: usize, mode: ReadMode) -> Result<f64, BenchError> {
         let size = bytes.to_string();
-        let lines = self.both(
+        let lines = self.run_pair(
             domain,
             (Side::Near, &["pub", "size", &size]),
             (Side::Far, &["sub", mode.name()]),
         )?;
-        let found = lines.iter().filter_map(|line| {
-            // The average over all time is in parentheses after it.
-            after(line, " rate ")?.parse::<f64>().ok().filter(|_| line.contains(" kS/s"))
+        let by_second = lines.iter().filter_map(|line| {
+            if !line.contains(" kS/s") {
+                return None;
+            }
+            // This is the rate of one second. The average over all time follows in parentheses.
+            after(line, " rate ")?.parse::<f64>().ok()
         });
-        value(found.skip(1).map(|thousands| thousands * 1e3).collect(), &lines)
+        median_or_error(by_second.skip(1).map(|thousands| thousands * 1e3).collect(), &lines)
     }
 
     /// Runs both, RELIABLE and KEEP_ALL, and returns the second one's output.
-    fn both(
+    fn run_pair(
         &self,
         domain: u16,
-        first: Part<'_>,
-        second: Part<'_>,
+        first: Invocation<'_>,
+        second: Invocation<'_>,
     ) -> Result<Vec<String>, BenchError> {
-        let start = |(side, what): Part<'_>| {
-            let _half = side.keep();
+        let start = |(side, arguments): Invocation<'_>| {
+            let _pinned = side.pin();
             let mut command = Command::new(&self.0);
             command.args(["-i", &domain.to_string(), "-T", "KS", "-k", "all", "-D", SECONDS]);
-            command.args(what).stdin(Stdio::null()).stderr(Stdio::null()).stdout(Stdio::piped());
+            command
+                .args(arguments)
+                .stdin(Stdio::null())
+                .stderr(Stdio::null())
+                .stdout(Stdio::piped());
             command.spawn().map_err(|e| fail(format!("cannot start {}: {e}", self.0.display())))
         };
         let other = start(first)?;
@@ -118,12 +126,12 @@ pub fn microseconds_after(line: &str, mark: &str) -> Option<f64> {
     after(line, mark)?.strip_suffix("us")?.parse().ok()
 }
 
-fn value(found: Vec<f64>, lines: &[String]) -> Result<f64, BenchError> {
-    if found.is_empty() {
+fn median_or_error(by_second: Vec<f64>, lines: &[String]) -> Result<f64, BenchError> {
+    if by_second.is_empty() {
         let last = lines.last().map_or("nothing", String::as_str);
         return Err(fail(format!("ddsperf gave no result: {last}")));
     }
-    Ok(median(&found))
+    Ok(median(&by_second))
 }
 
 #[cfg(test)]
@@ -136,6 +144,11 @@ mod tests {
         assert_eq!(after(ping, " 50% "), Some("24.667us"));
         let sub = "[9] 3.0  size 64 total 9 lost 0 delta 9 lost 0 rate 1326.25 kS/s 679.04 Mb/s (334.65 kS/s 171 Mb/s)";
         assert_eq!(after(sub, " rate "), Some("1326.25"));
-        assert!(value(vec![], &["no peers".to_owned()]).unwrap_err().what.contains("no peers"));
+        assert!(
+            median_or_error(vec![], &["no peers".to_owned()])
+                .unwrap_err()
+                .what
+                .contains("no peers")
+        );
     }
 }

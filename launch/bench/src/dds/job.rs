@@ -1,13 +1,15 @@
-//! What the two processes of a run do.
+//! A *job* is one run of Tidewire in the DDS benchmark. The *near* process starts the *far* one
+//! with the job as text. That prints `ready`, and then echoes samples, or counts them and prints
+//! the rate.
 
 use std::fmt;
 use std::process::Command;
 use std::str::FromStr;
 
-use super::ddsperf::Mode;
+use super::ddsperf::ReadMode;
 use super::{cyclone, fail};
 use crate::BenchError;
-use crate::process::{Far, await_command, print_line};
+use crate::process::{FarProcess, await_command, print_line};
 use crate::side::Side;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +22,7 @@ pub enum Measure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Job {
     pub measure: Measure,
-    pub mode: Mode,
+    pub mode: ReadMode,
     pub bytes: usize,
     pub domain: u16,
 }
@@ -39,21 +41,21 @@ impl FromStr for Job {
     type Err = BenchError;
 
     fn from_str(text: &str) -> Result<Self, BenchError> {
-        let wrong = || fail(format!("`{text}` is no job"));
+        let invalid = || fail(format!("`{text}` is no job"));
         let fields: Vec<&str> = text.split(':').collect();
-        let [measure, mode, bytes, domain] = fields[..] else { return Err(wrong()) };
+        let [measure, mode, bytes, domain] = fields[..] else { return Err(invalid()) };
         Ok(Self {
             measure: match measure {
                 "latency" => Measure::Latency,
                 "throughput" => Measure::Throughput,
-                _ => return Err(wrong()),
+                _ => return Err(invalid()),
             },
-            mode: [Mode::Listener, Mode::WaitSet]
+            mode: [ReadMode::Listener, ReadMode::WaitSet]
                 .into_iter()
                 .find(|known| known.name() == mode)
-                .ok_or_else(wrong)?,
-            bytes: bytes.parse().map_err(|_| wrong())?,
-            domain: domain.parse().map_err(|_| wrong())?,
+                .ok_or_else(invalid)?,
+            bytes: bytes.parse().map_err(|_| invalid())?,
+            domain: domain.parse().map_err(|_| invalid())?,
         })
     }
 }
@@ -61,18 +63,18 @@ impl FromStr for Job {
 impl Job {
     /// The near side; `far` starts the other one.
     pub fn measure(self, far: &dyn Fn(&str) -> Command) -> Result<f64, BenchError> {
-        let mut other = Far::start(far(&self.to_string()))?;
-        let _half = Side::Near.keep();
-        let figure = |line: String| {
+        let mut far_process = FarProcess::start(far(&self.to_string()))?;
+        let _pinned = Side::Near.pin();
+        let parse_rate = |line: String| {
             line.parse().map_err(|_| fail(format!("the second process printed `{line}`")))
         };
         match self.measure {
             Measure::Latency => {
-                cyclone::ping(self.domain, self.bytes, self.mode, || other.read_line())
+                cyclone::ping(self.domain, self.bytes, self.mode, || far_process.read_line())
             }
             Measure::Throughput => cyclone::flood(self.domain, self.bytes, || {
-                other.read_line()?;
-                figure(other.read_line()?)
+                far_process.read_line()?;
+                parse_rate(far_process.read_line()?)
             }),
         }
     }
@@ -80,10 +82,11 @@ impl Job {
     /// The far side.
     pub fn run_far_side(self) -> Result<(), BenchError> {
         let Self { domain, mode, .. } = self;
-        let _half = Side::Far.keep();
+        let _pinned = Side::Far.pin();
         match self.measure {
             Measure::Latency => cyclone::pong(domain, mode, || {
                 print_line("ready");
+                // This returns when the near process closes our input.
                 let _ = await_command("");
                 Ok(())
             }),

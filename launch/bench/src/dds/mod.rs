@@ -18,9 +18,9 @@ use std::process::Command;
 
 use tidewire_bus::Backend;
 
-use crate::figure::interleaved;
+use crate::figure::{OURS, interleaved};
 use crate::{BenchError, Figure};
-use ddsperf::{Ddsperf, HOW_TO_INSTALL, Mode};
+use ddsperf::{Ddsperf, HOW_TO_INSTALL, ReadMode};
 use job::{Job, Measure};
 
 fn fail(what: impl ToString) -> BenchError {
@@ -62,16 +62,19 @@ pub fn run(
         None => note(&format!("ddsperf is not measured, as it is not here: {HOW_TO_INSTALL}")),
     }
     let mut figures = Vec::new();
-    for (name, unit, measure, mode, bytes) in rows().into_iter().filter(|row| row.0.contains(only))
-    {
-        let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    for DdsRow { name, unit, measure, mode, bytes } in rows() {
+        if !name.contains(only) {
+            continue;
+        }
+        let mut ours = Vec::new();
+        let mut theirs = Vec::new();
         for (round, side) in interleaved(runs) {
-            let who = ["tidewire", "ddsperf"][side];
-            let taken = tidewire_bus::testing::Domain::borrow().map_err(fail)?;
-            let domain = taken.id();
-            progress(&format!("{name}, run {} of {runs}: {who}", round + 1));
+            let contender = ["tidewire", "ddsperf"][side];
+            let reservation = tidewire_bus::testing::Domain::borrow().map_err(fail)?;
+            let domain = reservation.id();
+            progress(&format!("{name}, run {} of {runs}: {contender}", round + 1));
             match (&peer, side) {
-                (_, 0) => ours.push(Job { measure, mode, bytes, domain }.measure(far)?),
+                (_, OURS) => ours.push(Job { measure, mode, bytes, domain }.measure(far)?),
                 (Some(peer), _) if measure == Measure::Latency => {
                     theirs.push(peer.latency(domain, bytes, mode)?);
                 }
@@ -84,21 +87,27 @@ pub fn run(
     Ok(figures)
 }
 
-type Row = (String, &'static str, Measure, Mode, usize);
+/// One line of the results.
+struct DdsRow {
+    name: String,
+    unit: &'static str,
+    measure: Measure,
+    mode: ReadMode,
+    bytes: usize,
+}
 
-fn rows() -> Vec<Row> {
+fn rows() -> Vec<DdsRow> {
     let sizes = [("64 B", 64), ("1 KB", 1 << 10), ("64 KB", 1 << 16), ("1 MB", 1 << 20)];
+    let measures =
+        [(Measure::Latency, "one-way latency", "ns"), (Measure::Throughput, "throughput", "1/s")];
     let mut rows = Vec::new();
-    for (mode, how) in [(Mode::Listener, "listener"), (Mode::WaitSet, "waiting")] {
-        for (size, bytes) in sizes {
-            let name = format!("one-way latency, Cyclone, {size}, {how}");
-            rows.push((name, "ns", Measure::Latency, mode, bytes));
-        }
-    }
-    for (mode, how) in [(Mode::Listener, "listener"), (Mode::WaitSet, "waiting")] {
-        for (size, bytes) in sizes {
-            let name = format!("throughput, Cyclone, {size}, {how}");
-            rows.push((name, "1/s", Measure::Throughput, mode, bytes));
+    for (measure, quantity, unit) in measures {
+        for (mode, mode_name) in [(ReadMode::Listener, "listener"), (ReadMode::WaitSet, "waiting")]
+        {
+            for (size, bytes) in sizes {
+                let name = format!("{quantity}, Cyclone, {size}, {mode_name}");
+                rows.push(DdsRow { name, unit, measure, mode, bytes });
+            }
         }
     }
     rows
@@ -110,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_job_survives_the_command_line() {
-        for (_, _, measure, mode, bytes) in rows() {
+        for DdsRow { measure, mode, bytes, .. } in rows() {
             let job = Job { measure, mode, bytes, domain: 77 };
             assert_eq!(job.to_string().parse::<Job>().unwrap(), job);
         }

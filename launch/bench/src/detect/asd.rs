@@ -1,4 +1,5 @@
-//! The Application Server Dataset: 19 metrics of each server, every 5 minutes.
+//! Measures forecasts on the Application Server Dataset: 19 metrics of each server, every 5
+//! minutes.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +13,7 @@ const TRIAL: Trial = Trial {
     name: "ASD, 3 hours ahead",
     rows_per_day: 288,
     steps: 36,
-    first: 14 * 288,
+    first_origin: 14 * 288,
     interval: 211,
     is_cold: false,
     best_known: 0.95,
@@ -24,6 +25,6 @@ pub fn files(data: &Path, depth: usize) -> Vec<PathBuf> {
 }
 
 pub fn run(files: &[PathBuf], only: &str) -> Result<Vec<Figure>, BenchError> {
-    let all = files.iter().map(|file| columns(file)).collect::<Result<Vec<_>, _>>()?;
-    TRIAL.run(&all.concat(), only)
+    let by_server = files.iter().map(|file| columns(file)).collect::<Result<Vec<_>, _>>()?;
+    TRIAL.run(&by_server.concat(), only)
 }

@@ -10,7 +10,7 @@ use tidewire_forecast::Pretrained;
 use tidewire_models::bolt::{Bolt, Checkpoint};
 
 use super::fail;
-use crate::figure::{interleaved, median};
+use crate::figure::{OURS, interleaved, median};
 use crate::{BenchError, Figure};
 
 const NAME: &str = "Chronos-Bolt: one forecast from 512 rows";
@@ -21,8 +21,11 @@ const STEPS: usize = 64;
 /// A run is the median of this many forecasts.
 const FORECASTS: usize = 21;
 
-/// Measures, if the name contains `only` and the model has been pulled. Without the Python package `chronos-forecasting`, the
-/// peer is not measured. `note` is told what is missing.
+/// The two implementations must agree this closely on each value.
+const TOLERANCE: f64 = 1e-4;
+
+/// Measures, if the name contains `only` and the model has been pulled. Without the Python package
+/// `chronos-forecasting`, the peer is not measured. `note` is told what is missing.
 ///
 /// # Errors
 /// The model is damaged, or the two forecasts differ.
@@ -43,46 +46,55 @@ pub fn run(
             return Ok(None);
         }
     };
+
     progress("Chronos-Bolt");
     let bolt = Bolt::new(&checkpoint).map_err(fail)?;
-    let value = |at: u32| (f64::from(at) / 4.0).sin() + f64::from(at * at % 17) / 17.0;
+    let value = |row: u32| (f64::from(row) / 4.0).sin() + f64::from(row * row % 17) / 17.0;
     let history: Vec<f64> = (0..ROWS).map(value).collect();
     let expected = bolt.predict(&[&history], STEPS).map_err(fail)?.remove(0).values;
-    let mut peer = Peer::start(python, checkpoint.dir());
-    match peer.as_mut().and_then(|peer| peer.forecast(&history)) {
-        Some((_, theirs)) if theirs.iter().zip(&expected).all(|(a, b)| (a - b).abs() < 1e-4) => {}
-        Some(_) => return Err(fail("PyTorch's forecast differs from ours")),
-        None => {
-            let python = python.display();
-            note(&format!(
-                "PyTorch is not timed: run `{python} -m pip install chronos-forecasting`"
-            ));
-            peer = None;
+
+    let mut peer = PyTorchProcess::start(python, checkpoint.dir());
+    if let Some((_, theirs)) = peer.as_mut().and_then(|peer| peer.forecast(&history)) {
+        if !theirs.iter().zip(&expected).all(|(a, b)| (a - b).abs() < TOLERANCE) {
+            return Err(fail("PyTorch's forecast differs from ours"));
+        }
+    } else {
+        let python = python.display();
+        note(&format!("PyTorch is not timed: run `{python} -m pip install chronos-forecasting`"));
+        peer = None;
+    }
+
+    let mut ours = Vec::new();
+    let mut theirs = Vec::new();
+    for (_, side) in interleaved(runs) {
+        if side == OURS {
+            ours.extend(median_ms(|| time_forecast(&bolt, &history)));
+        } else if let Some(peer) = &mut peer {
+            theirs.extend(median_ms(|| peer.forecast(&history).map(|(ms, _)| ms)));
         }
     }
-    let mut times = [Vec::new(), Vec::new()];
-    for (_, side) in interleaved(runs) {
-        let once = |_| match side {
-            0 => {
-                let begun = Instant::now();
-                bolt.predict(&[&history], STEPS).ok()?;
-                Some(begun.elapsed().as_secs_f64() * 1e3)
-            }
-            _ => Some(peer.as_mut()?.forecast(&history)?.0),
-        };
-        let run: Option<Vec<f64>> = (0..FORECASTS).map(once).collect();
-        times[side].extend(run.map(|run| median(&run)));
-    }
-    Ok(Some(Figure::of_runs(NAME, "ms", &times[0], "PyTorch", &times[1])))
+    Ok(Some(Figure::of_runs(NAME, "ms", &ours, "PyTorch", &theirs)))
+}
+
+/// Makes one run. Returns `None` if a forecast fails.
+fn median_ms(mut forecast_ms: impl FnMut() -> Option<f64>) -> Option<f64> {
+    let times: Vec<f64> = (0..FORECASTS).map(|_| forecast_ms()).collect::<Option<_>>()?;
+    Some(median(&times))
+}
+
+fn time_forecast(bolt: &Bolt, history: &[f64]) -> Option<f64> {
+    let begun = Instant::now();
+    bolt.predict(&[history], STEPS).ok()?;
+    Some(begun.elapsed().as_secs_f64() * 1e3)
 }
 
 /// A running `python/bolt.py`.
-struct Peer {
+struct PyTorchProcess {
     child: Child,
     output: BufReader<ChildStdout>,
 }
 
-impl Peer {
+impl PyTorchProcess {
     fn start(python: &OsStr, model: &Path) -> Option<Self> {
         let mut command = Command::new(python);
         command
@@ -104,7 +116,7 @@ impl Peer {
     }
 }
 
-impl Drop for Peer {
+impl Drop for PyTorchProcess {
     fn drop(&mut self) {
         // This closes its input, which ends it.
         let _ = self.child.wait();

@@ -1,4 +1,5 @@
-//! Measures forecasts as `tidewire forecast` makes them, against seasonal naive.
+//! Measures forecasts as `tidewire forecast` makes them, against *seasonal naive*, which repeats
+//! the last day. An *origin* is the first row that a forecast has to predict.
 
 use std::path::Path;
 
@@ -18,18 +19,20 @@ const MODEL_ORIGIN_DIVISOR: usize = 7;
 pub struct Trial {
     pub name: &'static str,
     pub rows_per_day: usize,
+    /// The rows that each forecast predicts.
     pub steps: usize,
-    /// The rows before the first origin, and those between origins.
-    pub first: usize,
+    pub first_origin: usize,
+    /// The rows between two origins.
     pub interval: usize,
-    /// Whether a forecast knows only the `first` rows before its origin.
+    /// Whether a forecast knows only the `first_origin` rows before its origin.
     pub is_cold: bool,
     /// The error of Chronos-Bolt alone, on other files of the data set.
     pub best_known: f64,
 }
 
 impl Trial {
-    /// The error without a model, and with it if it has been pulled, as far as their names contain `only`.
+    /// The error without a model, and with it if it has been pulled, as far as their names contain
+    /// `only`.
     pub fn run(&self, columns: &[Vec<f64>], only: &str) -> Result<Vec<Figure>, BenchError> {
         let mut figures = Vec::new();
         let name = format!("{}: forecast error over that of seasonal naive", self.name);
@@ -50,33 +53,41 @@ impl Trial {
         Ok(figures)
     }
 
-    /// The mean MASE of the columns, over that of repeating the last day.
+    /// Returns the mean absolute scaled error (MASE) of the columns, over that of seasonal naive.
     fn error(
         &self,
         columns: &[Vec<f64>],
         interval: usize,
         model: Option<&dyn Pretrained>,
     ) -> Result<f64, BenchError> {
-        let (day, step) = (self.rows_per_day, DAY_NS / self.rows_per_day as i64);
+        let day = self.rows_per_day;
+        let step_ns = DAY_NS / day as i64;
         let options = ForecastOptions { steps: self.steps, ..ForecastOptions::default() };
-        let empty = GridForecaster::new(options, Grid::fit(&[0, step]), Zone::default());
-        let (mut ours, mut naive) = (0.0, 0.0);
+        let empty = GridForecaster::new(options, Grid::fit(&[0, step_ns]), Zone::default());
+
+        let mut ours = 0.0;
+        let mut naive = 0.0;
         for (index, column) in columns.iter().enumerate() {
-            let changes =
-                column.iter().zip(column.iter().skip(day)).map(|(old, new)| (new - old).abs());
-            let scale = changes.sum::<f64>() / column.len() as f64;
+            let scale = mean_change(column, day);
             if scale == 0.0 {
                 continue;
             }
-            let (mut forecaster, mut known) = (empty.clone(), 0);
+
+            let mut forecaster = empty.clone();
+            let mut next_row = 0;
             // Each column has other origins, so that together they cover all times of day.
-            let first = self.first + index * interval / columns.len();
-            for origin in (first..column.len().saturating_sub(self.steps)).step_by(interval) {
+            let first_origin = self.first_origin + index * interval / columns.len();
+            for origin in (first_origin..column.len().saturating_sub(self.steps)).step_by(interval)
+            {
                 if self.is_cold {
-                    (forecaster, known) = (empty.clone(), origin - self.first);
+                    forecaster = empty.clone();
+                    next_row = origin - self.first_origin;
                 }
-                (known..origin).for_each(|at| forecaster.push(at as i64 * step, column[at]));
-                known = origin;
+                for (row, value) in (next_row..).zip(&column[next_row..origin]) {
+                    forecaster.push(row as i64 * step_ns, *value);
+                }
+                next_row = origin;
+
                 if let Some(model) = model {
                     GridForecaster::run_model(
                         model,
@@ -100,7 +111,14 @@ impl Trial {
     }
 }
 
-/// The columns of a CSV file, without the first, which is the time, and without the label `anomaly`.
+/// Returns how much a value differs from the one `lag` rows earlier, on average.
+fn mean_change(column: &[f64], lag: usize) -> f64 {
+    let changes = column.iter().zip(column.iter().skip(lag)).map(|(old, new)| (new - old).abs());
+    changes.sum::<f64>() / column.len() as f64
+}
+
+/// The columns of a CSV file, without the first, which is the time, and without the label
+/// `anomaly`.
 pub fn columns(file: &Path) -> Result<Vec<Vec<f64>>, BenchError> {
     let text = read(file)?;
     let mut lines = text.lines();
@@ -110,8 +128,8 @@ pub fn columns(file: &Path) -> Result<Vec<Vec<f64>>, BenchError> {
         let mut cells = line.split(',').skip(1).map(|cell| cell.parse::<f64>().ok());
         for column in &mut columns {
             let value = cells.next().flatten().filter(|value| value.is_finite());
-            let wrong = || fail(format!("{}: line {number} lacks a number", file.display()));
-            column.push(value.ok_or_else(wrong)?);
+            let missing = || fail(format!("{}: line {number} lacks a number", file.display()));
+            column.push(value.ok_or_else(missing)?);
         }
     }
     Ok(columns)

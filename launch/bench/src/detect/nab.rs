@@ -1,7 +1,7 @@
 //! The Numenta Anomaly Benchmark: early alarms in labelled windows count, and others cost.
 //!
-//! The score is that of A. Lavin and S. Ahmad, "Evaluating Real-Time Anomaly Detection Algorithms" (2015): 100 for an alarm at the
-//! beginning of each window and no other, 0 for none at all.
+//! The score is that of A. Lavin and S. Ahmad, "Evaluating Real-Time Anomaly Detection Algorithms"
+//! (2015): 100 for an alarm at the beginning of each window and no other, 0 for none at all.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,120 +9,168 @@ use std::path::Path;
 use tidewire_novelty::Kind;
 
 use super::scoring::{Detector, SECOND};
-use super::{fail, find, read, seconds};
+use super::{fail, find, read};
 use crate::{BenchError, Figure};
 
-/// The costs of a false alarm and of a missed window, and the best score on NAB's board.
-const PROFILES: [(&str, f64, f64, f64); 3] = [
-    ("standard", 0.11, 1.0, 74.9),
-    ("low false alarms", 0.22, 1.0, 65.1),
-    ("low misses", 0.11, 2.0, 80.4),
+/// NAB weighs errors in three ways.
+struct CostProfile {
+    name: &'static str,
+    false_alarm: f64,
+    missed_window: f64,
+    /// The best score on NAB's board.
+    best_score: f64,
+}
+
+const PROFILES: [CostProfile; 3] = [
+    CostProfile { name: "standard", false_alarm: 0.11, missed_window: 1.0, best_score: 74.9 },
+    CostProfile {
+        name: "low false alarms",
+        false_alarm: 0.22,
+        missed_window: 1.0,
+        best_score: 65.1,
+    },
+    CostProfile { name: "low misses", false_alarm: 0.11, missed_window: 2.0, best_score: 80.4 },
 ];
 const PEER: &str = "ARTime, whole set";
 
-/// The probationary period, whose alarms do not count: its share of a series, and its maximum rows.
-const PROBATION: (f64, f64) = (0.15, 750.0);
+// Alarms do not count in the probationary period at the start of a series.
+const PROBATION_SHARE: f64 = 0.15;
+const MAX_PROBATION_ROWS: usize = 750;
 
-/// A series: its values with their times, and the rows of its windows, both ends included.
-struct Series {
+struct LabelledSeries {
+    /// Each row is a time in seconds, and a value.
     rows: Vec<(i64, f64)>,
-    windows: Vec<(usize, usize)>,
+    windows: Vec<LabelledWindow>,
+}
+
+/// The rows in which an alarm is expected, both ends included.
+#[derive(Clone, Copy)]
+struct LabelledWindow {
+    first: usize,
+    last: usize,
 }
 
 pub fn run(data: &Path, labels: &Path, detector: Detector) -> Result<Vec<Figure>, BenchError> {
-    let labels: BTreeMap<String, Vec<(String, String)>> = serde_json::from_str(&read(labels)?)
-        .map_err(|error| fail(format!("{}: {error}", labels.display())))?;
-    let mut all = Vec::new();
-    for (name, windows) in &labels {
-        let (folder, file) =
-            name.split_once('/').ok_or_else(|| fail(format!("no series {name}")))?;
-        let Some(folder) = find(data, folder, super::MAX_DEPTH) else { continue };
-        all.push(series(&folder.join(file), windows)?);
-    }
+    let corpus = read_corpus(data, labels)?;
     let alarms: Vec<Vec<bool>> =
-        all.iter().map(|own| alarms(own, detector)).collect::<Result<_, _>>()?;
-    let windows = all.iter().map(|own| own.windows.len()).sum::<usize>() as f64;
-    let figures = PROFILES.map(|(profile, vain, missed, peer)| {
-        let own = all.iter().zip(&alarms).map(|(own, alarms)| own.score(alarms, vain, missed));
-        let score = 100.0 * (own.sum::<f64>() + missed * windows) / (windows + missed * windows);
-        let name = format!("NAB, {} series: score, {profile}", all.len());
-        Figure::of_runs(name, "", &[score], PEER, &[peer])
+        corpus.iter().map(|series| series.alarms(detector)).collect::<Result<_, _>>()?;
+    let windows = corpus.iter().map(|series| series.windows.len()).sum::<usize>() as f64;
+
+    let figures = PROFILES.map(|profile| {
+        let scores =
+            corpus.iter().zip(&alarms).map(|(series, alarms)| series.score(alarms, &profile));
+        // The raw score runs from minus this cost to 1 for each window.
+        let cost_of_silence = profile.missed_window * windows;
+        let score = 100.0 * (scores.sum::<f64>() + cost_of_silence) / (windows + cost_of_silence);
+        let name = format!("NAB, {} series: score, {}", corpus.len(), profile.name);
+        Figure::of_runs(name, "", &[score], PEER, &[profile.best_score])
     });
     Ok(figures.into())
 }
 
-fn series(file: &Path, windows: &[(String, String)]) -> Result<Series, BenchError> {
-    let text = read(file)?;
-    let rows = text.lines().skip(1).map(|line| {
-        let (time, value) = line.split_once(',')?;
-        Some((seconds(time)?, value.parse().ok()?))
-    });
-    let rows: Option<Vec<(i64, f64)>> = rows.collect();
-    let rows =
-        rows.ok_or_else(|| fail(format!("{}: a line is no time and value", file.display())))?;
-    let row = |time: &str| {
-        let time = seconds(time)?;
-        rows.iter().position(|(own, _)| *own == time)
-    };
-    let windows = windows.iter().map(|(first, last)| Some((row(first)?, row(last)?)));
-    let windows: Option<Vec<_>> = windows.collect();
-    let windows = windows
-        .ok_or_else(|| fail(format!("{}: a window begins or ends at no row", file.display())))?;
-    Ok(Series { rows, windows })
+/// Reads the series that the file of labels names, as far as their folders exist.
+fn read_corpus(data: &Path, labels: &Path) -> Result<Vec<LabelledSeries>, BenchError> {
+    let labels: BTreeMap<String, Vec<(String, String)>> = serde_json::from_str(&read(labels)?)
+        .map_err(|error| fail(format!("{}: {error}", labels.display())))?;
+    let mut corpus = Vec::new();
+    for (name, windows) in &labels {
+        let (folder, file) =
+            name.split_once('/').ok_or_else(|| fail(format!("no series {name}")))?;
+        let Some(folder) = find(data, folder, super::MAX_DEPTH) else { continue };
+        corpus.push(LabelledSeries::read(&folder.join(file), windows)?);
+    }
+    Ok(corpus)
 }
 
-/// The rows at which `tidewire detect` reports the beginning of a finding of any kind.
-fn alarms(series: &Series, detector: Detector) -> Result<Vec<bool>, BenchError> {
-    let rows: Vec<_> =
-        series.rows.iter().map(|(time, value)| (time * SECOND, vec![*value])).collect();
-    let mut alarms = Vec::new();
-    detector.follow(&rows, series.probation() as usize, &mut |ended, watch| {
-        alarms
-            .push(watch.begun().next().is_some() || ended.iter().any(|it| it.kind == Kind::Silent));
-    })?;
-    Ok(alarms)
+impl LabelledSeries {
+    /// `window_times` has the first and the last time of each window.
+    fn read(file: &Path, window_times: &[(String, String)]) -> Result<Self, BenchError> {
+        let invalid = |what: &str| fail(format!("{}: {what}", file.display()));
+        let rows: Option<Vec<_>> = read(file)?.lines().skip(1).map(parse_row).collect();
+        let rows = rows.ok_or_else(|| invalid("a line is no time and value"))?;
+
+        let mut windows = Vec::new();
+        for (first, last) in window_times {
+            let (Some(first), Some(last)) = (row_at(&rows, first), row_at(&rows, last)) else {
+                return Err(invalid("a window begins or ends at no row"));
+            };
+            windows.push(LabelledWindow { first, last });
+        }
+        Ok(Self { rows, windows })
+    }
+
+    fn probation_rows(&self) -> usize {
+        ((PROBATION_SHARE * self.rows.len() as f64) as usize).min(MAX_PROBATION_ROWS)
+    }
+
+    /// Tells for each row whether `tidewire detect` reports the beginning of a finding of any kind.
+    fn alarms(&self, detector: Detector) -> Result<Vec<bool>, BenchError> {
+        let rows: Vec<_> =
+            self.rows.iter().map(|(time, value)| (time * SECOND, vec![*value])).collect();
+        let mut alarms = Vec::new();
+        detector.follow(&rows, self.probation_rows(), &mut |ended, watch| {
+            let ends_silence = ended.iter().any(|finding| finding.kind == Kind::Silent);
+            alarms.push(watch.begun().next().is_some() || ends_silence);
+        })?;
+        Ok(alarms)
+    }
+
+    fn score(&self, alarms: &[bool], profile: &CostProfile) -> f64 {
+        let start = self.probation_rows();
+        let mut best_by_window = vec![-profile.missed_window; self.windows.len()];
+        let mut false_alarms = 0.0;
+        for row in (start..alarms.len()).filter(|row| alarms[*row]) {
+            if let Some(index) = self.windows.iter().position(|window| window.contains(row)) {
+                best_by_window[index] = best_by_window[index].max(self.windows[index].reward(row));
+            } else {
+                let previous = self.windows.iter().rfind(|window| window.last < row);
+                let penalty = previous.map_or(-1.0, |window| window.penalty_after(row));
+                false_alarms += profile.false_alarm * penalty;
+            }
+        }
+
+        // A window within the probationary period does not count.
+        let counted =
+            self.windows.iter().zip(&best_by_window).filter(|(window, _)| window.last >= start);
+        counted.map(|(_, best)| best).sum::<f64>() + false_alarms
+    }
 }
 
-/// NAB's scaled sigmoid: 1 well before a window's end, 0 at it, and -1 well after it.
-fn early(place: f64) -> f64 {
+impl LabelledWindow {
+    fn contains(self, row: usize) -> bool {
+        (self.first..=self.last).contains(&row)
+    }
+
+    /// An alarm earns 1 at the first row, and nearly nothing at the last.
+    fn reward(self, row: usize) -> f64 {
+        let place = -((self.last - row + 1) as f64) / (self.last - self.first + 1) as f64;
+        scaled_sigmoid(place) / scaled_sigmoid(-1.0)
+    }
+
+    /// A false alarm counts nearly 0 just after the window, and -1 long after it.
+    fn penalty_after(self, row: usize) -> f64 {
+        scaled_sigmoid((row - self.last) as f64 / (self.last - self.first) as f64)
+    }
+}
+
+/// This is 1 well before a window's end, 0 at it, and -1 well after it. `place` is the distance
+/// from that end, in lengths of the window.
+fn scaled_sigmoid(place: f64) -> f64 {
     if place > 3.0 { -1.0 } else { 2.0 / (1.0 + (5.0 * place).exp()) - 1.0 }
 }
 
-impl Series {
-    fn probation(&self) -> f64 {
-        (PROBATION.0 * self.rows.len() as f64).floor().min(PROBATION.1)
-    }
+fn parse_row(line: &str) -> Option<(i64, f64)> {
+    let (time, value) = line.split_once(',')?;
+    Some((parse_seconds(time)?, value.parse().ok()?))
+}
 
-    fn score(&self, alarms: &[bool], vain: f64, missed: f64) -> f64 {
-        let start = self.probation();
-        let mut best = vec![-missed; self.windows.len()];
-        let mut cost = 0.0;
-        for (row, _) in
-            alarms.iter().enumerate().filter(|(row, alarm)| **alarm && *row as f64 >= start)
-        {
-            if let Some(at) =
-                self.windows.iter().position(|(first, last)| (*first..=*last).contains(&row))
-            {
-                let (first, last) = self.windows[at];
-                let place = -((last - row + 1) as f64) / (last - first + 1) as f64;
-                best[at] = best[at].max(early(place) / early(-1.0));
-                continue;
-            }
-            let before = self.windows.iter().rfind(|(_, last)| *last < row);
-            cost += vain
-                * before.map_or(-1.0, |(first, last)| {
-                    early((row - last) as f64 / (last - first) as f64)
-                });
-        }
-        // A window within the probationary period does not count.
-        let counts = |(_, last): &&(usize, usize)| *last as f64 >= start;
-        let sum: f64 = self
-            .windows
-            .iter()
-            .zip(&best)
-            .filter(|(own, _)| counts(own))
-            .map(|(_, best)| best)
-            .sum();
-        sum + cost
-    }
+fn row_at(rows: &[(i64, f64)], time: &str) -> Option<usize> {
+    let wanted = parse_seconds(time)?;
+    rows.iter().position(|(time, _)| *time == wanted)
+}
+
+/// Parses `2014-04-01 00:05:00` into seconds since 1970. A fraction after it is ignored.
+fn parse_seconds(text: &str) -> Option<i64> {
+    let time: jiff::civil::DateTime = text.get(..19)?.parse().ok()?;
+    Some(jiff::tz::Offset::UTC.to_timestamp(time).ok()?.as_second())
 }

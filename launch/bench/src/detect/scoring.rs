@@ -28,7 +28,7 @@ pub fn timed(rows: impl IntoIterator<Item = Vec<f64>>, interval: i64) -> Vec<Tim
 #[derive(Clone, Copy)]
 pub enum Detector {
     Untrained,
-    /// With a model of the first rows of each series.
+    /// The detector has a model of the first rows of each series.
     Trained,
 }
 
@@ -38,33 +38,38 @@ impl Detector {
         measure: impl Fn(Self) -> Result<Vec<Figure>, BenchError>,
     ) -> Result<Vec<Figure>, BenchError> {
         let untrained = measure(Self::Untrained)?;
-        let trained = measure(Self::Trained)?.into_iter().zip(&untrained).map(|(own, other)| {
-            Figure::of_runs(
-                format!("{}, trained", own.name),
-                own.unit,
-                &[own.ours],
+        let trained = measure(Self::Trained)?;
+
+        let mut figures = untrained.clone();
+        for (trained, untrained) in trained.iter().zip(&untrained) {
+            let name = format!("{}, trained", trained.name);
+            let baseline = [untrained.ours];
+            figures.push(Figure::of_runs(
+                name,
+                trained.unit,
+                &[trained.ours],
                 "untrained",
-                &[other.ours],
-            )
-        });
-        Ok([untrained.clone(), trained.collect()].concat())
+                &baseline,
+            ));
+        }
+        Ok(figures)
     }
 
-    /// Calls `each` after each row with the findings that have ended, and returns those that are left. A model may learn the
-    /// first `healthy` rows.
+    /// Calls `on_row` after each row with the findings that have ended, and returns those that are
+    /// left. A model may learn the first `healthy` rows.
     pub fn follow(
         self,
         rows: &[TimedRow],
         healthy: usize,
-        each: &mut dyn FnMut(Vec<Finding>, &Watch),
+        on_row: &mut dyn FnMut(Vec<Finding>, &Watch),
     ) -> Result<Vec<Finding>, BenchError> {
         match self {
             Self::Trained => train(&rows[..healthy.min(rows.len())])?
-                .follow("", rows, DEFAULT_SENSITIVITY, each)
+                .follow("", rows, DEFAULT_SENSITIVITY, on_row)
                 .map_err(fail),
             Self::Untrained => {
                 let mut watch = watch(rows.first().map_or(0, |(_, values)| values.len()));
-                watch.push_all(rows, |_, ended, watch| each(ended, watch));
+                watch.push_all(rows, |_, ended, watch| on_row(ended, watch));
                 Ok(watch.end())
             }
         }
@@ -73,41 +78,42 @@ impl Detector {
     /// For each row after the first `healthy` ones, whether it lies within a finding.
     pub fn flagged(self, rows: &[TimedRow], healthy: usize) -> Result<Vec<bool>, BenchError> {
         let (history, later) = rows.split_at(healthy.min(rows.len()));
-        let mut found = Vec::new();
+        let mut findings = Vec::new();
         match self {
-            // As with `train` and then `detect`, the model begins after its history, which may be from another run of the plant.
+            // As with `train` and then `detect`, the model begins after its history, which may be
+            // from another run of the plant.
             Self::Trained => {
-                found = train(history)?.scan("", later, DEFAULT_SENSITIVITY).map_err(fail)?;
+                findings = train(history)?.scan("", later, DEFAULT_SENSITIVITY).map_err(fail)?;
             }
             Self::Untrained => {
-                let open = self.follow(rows, healthy, &mut |ended, _| found.extend(ended))?;
-                found.extend(open);
+                let open = self.follow(rows, healthy, &mut |ended, _| findings.extend(ended))?;
+                findings.extend(open);
             }
         }
-        Ok(later
-            .iter()
-            .map(|(time, _)| found.iter().any(|it| (it.start..=it.end).contains(time)))
-            .collect())
+
+        let is_flagged =
+            |time| findings.iter().any(|finding| (finding.start..=finding.end).contains(time));
+        Ok(later.iter().map(|(time, _)| is_flagged(time)).collect())
     }
 }
 
-/// The confusion matrix.
+/// Counts rows by their verdict and their label.
 #[derive(Default)]
-pub struct Counts {
+pub struct ConfusionMatrix {
     true_positives: f64,
     false_positives: f64,
     false_negatives: f64,
     true_negatives: f64,
 }
 
-impl Counts {
+impl ConfusionMatrix {
     pub fn add(&mut self, predicted: bool, actual: bool) {
-        *match (predicted, actual) {
-            (true, true) => &mut self.true_positives,
-            (true, false) => &mut self.false_positives,
-            (false, true) => &mut self.false_negatives,
-            (false, false) => &mut self.true_negatives,
-        } += 1.0;
+        match (predicted, actual) {
+            (true, true) => self.true_positives += 1.0,
+            (true, false) => self.false_positives += 1.0,
+            (false, true) => self.false_negatives += 1.0,
+            (false, false) => self.true_negatives += 1.0,
+        }
     }
 
     pub fn f1(&self) -> f64 {

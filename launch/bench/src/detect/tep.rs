@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use super::scoring::{Counts, Detector, SECOND, timed};
+use super::scoring::{ConfusionMatrix, Detector, SECOND, timed};
 use super::{fail, files, numbers};
 use crate::{BenchError, Figure};
 
@@ -16,19 +16,14 @@ const INTERVAL: i64 = 180 * SECOND;
 /// Rows of a test file before its fault.
 const ROWS_BEFORE_FAULT: usize = 160;
 
-/// The shares of faulty and of healthy rows that PCA reports, in percent.
-const PEER: (&str, f64, f64) = ("textbook PCA, other files", 68.0, 3.0);
+const PEER: &str = "textbook PCA, other files";
+const PEER_FOUND_PERCENT: f64 = 68.0;
+const PEER_FALSE_ALARM_PERCENT: f64 = 3.0;
 
 pub fn run(folder: &Path, detector: Detector) -> Result<Vec<Figure>, BenchError> {
-    // This file has a line for each variable.
-    let file = folder.join("d00.dat");
-    let variables = numbers(&file, 0, HEALTHY_ROWS)?;
-    if variables.len() != VARIABLES {
-        return Err(fail(format!("{} does not have {VARIABLES} lines", file.display())));
-    }
-    let healthy: Vec<Vec<f64>> =
-        (0..HEALTHY_ROWS).map(|row| variables.iter().map(|it| it[row]).collect()).collect();
-    let (mut counts, mut faults) = (Counts::default(), 0);
+    let healthy = read_healthy_rows(&folder.join("d00.dat"))?;
+    let mut counts = ConfusionMatrix::default();
+    let mut faults = 0;
     for file in files(folder, "_te.dat") {
         let has_fault = !file.ends_with("d00_te.dat");
         faults += usize::from(has_fault);
@@ -41,12 +36,22 @@ pub fn run(folder: &Path, detector: Detector) -> Result<Vec<Figure>, BenchError>
     if faults == 0 {
         return Err(fail(format!("{} has no test file such as d01_te.dat", folder.display())));
     }
+
     let figure = |what: &str, ours: f64, theirs: f64| {
         let name = format!("Tennessee Eastman, {faults} faults: {what}");
-        Figure::of_runs(name, "%", &[ours], PEER.0, &[theirs])
+        Figure::of_runs(name, "%", &[ours], PEER, &[theirs])
     };
     Ok(vec![
-        figure("faulty rows found", 100.0 - counts.missed(), PEER.1),
-        figure("false alarms", counts.false_alarms(), PEER.2),
+        figure("faulty rows found", 100.0 - counts.missed(), PEER_FOUND_PERCENT),
+        figure("false alarms", counts.false_alarms(), PEER_FALSE_ALARM_PERCENT),
     ])
+}
+
+/// Unlike the test files, this one has a line for each variable.
+fn read_healthy_rows(file: &Path) -> Result<Vec<Vec<f64>>, BenchError> {
+    let variables = numbers(file, 0, HEALTHY_ROWS)?;
+    if variables.len() != VARIABLES {
+        return Err(fail(format!("{} does not have {VARIABLES} lines", file.display())));
+    }
+    Ok((0..HEALTHY_ROWS).map(|row| variables.iter().map(|values| values[row]).collect()).collect())
 }

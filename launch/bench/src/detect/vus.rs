@@ -7,71 +7,118 @@ use std::ops::Range;
 
 const THRESHOLDS: usize = 250;
 
-/// The longest buffer is the highest peak of the autocorrelation: the rows and lags that are
-/// searched, the longest lag that is accepted, and the length otherwise.
+/// The autocorrelation is computed over at most so many rows.
 const BUFFER_ROWS: usize = 20_000;
 const BUFFER_LAGS: Range<usize> = 4..400;
+/// If the highest peak lies beyond this lag, or there is none, the default applies.
 const MAX_BUFFER: usize = 300;
 const DEFAULT_BUFFER: usize = 125;
 
-/// The longest buffer for a series.
+struct Threshold {
+    score: f64,
+    /// The number of rows that reach the score.
+    alarms: f64,
+}
+
+/// Returns the longest buffer for a series: the lag at which its autocorrelation peaks highest.
 pub fn buffer_of(values: &[f64]) -> usize {
     let values = &values[..values.len().min(BUFFER_ROWS)];
     let mean = values.iter().sum::<f64>() / values.len() as f64;
     let covariance = |lag: usize| -> f64 {
         values.iter().zip(values.iter().skip(lag)).map(|(a, b)| (a - mean) * (b - mean)).sum()
     };
-    let all: Vec<f64> = (0..=BUFFER_LAGS.end).map(covariance).collect();
-    let peaks = BUFFER_LAGS.filter(|lag| all[*lag] > all[lag - 1] && all[*lag] > all[lag + 1]);
-    let highest = peaks.max_by(|one, other| all[*one].total_cmp(&all[*other]));
+    let by_lag: Vec<f64> = (0..=BUFFER_LAGS.end).map(covariance).collect();
+    let peaks =
+        BUFFER_LAGS.filter(|lag| by_lag[*lag] > by_lag[lag - 1] && by_lag[*lag] > by_lag[lag + 1]);
+    let highest = peaks.max_by(|a, b| by_lag[*a].total_cmp(&by_lag[*b]));
     highest.filter(|lag| *lag <= MAX_BUFFER).unwrap_or(DEFAULT_BUFFER)
 }
 
 /// The VUS-PR of the scores of some rows, of which at least one is labelled.
 pub fn vus_pr(scores: &[f64], labels: &[bool], max_buffer: usize) -> f64 {
-    let mut sorted = scores.to_vec();
-    sorted.sort_by(|one, other| other.total_cmp(one));
-    let thresholds: Vec<(f64, f64)> = (0..THRESHOLDS)
-        .map(|at| sorted[at * (sorted.len() - 1) / (THRESHOLDS - 1)])
-        .map(|threshold| (threshold, sorted.partition_point(|it| *it >= threshold) as f64))
-        .collect();
-    let (mut ranges, mut row) = (Vec::new(), 0);
-    for run in labels.chunk_by(|one, other| one == other) {
-        ranges.extend(run[0].then_some(row..row + run.len()));
-        row += run.len();
-    }
-    let areas = (0..=max_buffer).map(|buffer| area(scores, &ranges, buffer, &thresholds));
+    let thresholds = thresholds(scores);
+    let ranges = labelled_ranges(labels);
+    let areas =
+        (0..=max_buffer).map(|buffer| average_precision(scores, &ranges, buffer, &thresholds));
     areas.sum::<f64>() / (max_buffer + 1) as f64
 }
 
-/// The average precision with one length of buffer. Each threshold comes with its number of alarms.
-fn area(scores: &[f64], ranges: &[Range<usize>], buffer: usize, thresholds: &[(f64, f64)]) -> f64 {
-    let mut weights = vec![0.0; scores.len()];
-    let mut widened: Vec<Range<usize>> = Vec::new();
-    for range in ranges {
-        let wide = range.start.saturating_sub(buffer / 2)..scores.len().min(range.end + buffer / 2);
-        for row in wide.clone() {
-            let away = range.start.saturating_sub(row).max((row + 1).saturating_sub(range.end));
-            let weight = (1.0 - away as f64 / buffer.max(1) as f64).sqrt();
-            weights[row] = f64::min(weights[row] + weight, 1.0);
+/// Returns thresholds at evenly spaced ranks, the highest first.
+fn thresholds(scores: &[f64]) -> Vec<Threshold> {
+    let mut descending = scores.to_vec();
+    descending.sort_by(|a, b| b.total_cmp(a));
+    let thresholds = (0..THRESHOLDS).map(|index| {
+        let score = descending[index * (descending.len() - 1) / (THRESHOLDS - 1)];
+        Threshold { score, alarms: descending.partition_point(|other| *other >= score) as f64 }
+    });
+    thresholds.collect()
+}
+
+fn labelled_ranges(labels: &[bool]) -> Vec<Range<usize>> {
+    let mut ranges = Vec::new();
+    let mut row = 0;
+    for run in labels.chunk_by(|a, b| a == b) {
+        if run[0] {
+            ranges.push(row..row + run.len());
         }
-        match widened.last_mut().filter(|last| last.end > wide.start) {
-            Some(last) => last.end = wide.end,
-            None => widened.push(wide),
-        }
+        row += run.len();
     }
-    let labelled = ranges.iter().map(Range::len).sum::<usize>() as f64;
-    let (mut area, mut last_recall) = (0.0, 0.0);
-    for (threshold, alarms) in thresholds {
-        let hits = |rows: &Range<usize>| -> f64 {
-            rows.clone().filter(|row| scores[*row] >= *threshold).map(|row| weights[row]).sum()
+    ranges
+}
+
+/// The labelled ranges with half a buffer on each side.
+struct BufferedLabels {
+    /// Ranges that now overlap are merged.
+    ranges: Vec<Range<usize>>,
+    /// A labelled row has the weight 1, which falls off in the buffer.
+    weights: Vec<f64>,
+}
+
+impl BufferedLabels {
+    fn new(rows: usize, labelled: &[Range<usize>], buffer: usize) -> Self {
+        let mut weights = vec![0.0; rows];
+        let mut ranges: Vec<Range<usize>> = Vec::new();
+        for range in labelled {
+            let wide = range.start.saturating_sub(buffer / 2)..rows.min(range.end + buffer / 2);
+            for row in wide.clone() {
+                let distance =
+                    range.start.saturating_sub(row).max((row + 1).saturating_sub(range.end));
+                let weight = (1.0 - distance as f64 / buffer.max(1) as f64).sqrt();
+                weights[row] = f64::min(weights[row] + weight, 1.0);
+            }
+            match ranges.last_mut() {
+                Some(last) if last.end > wide.start => last.end = wide.end,
+                _ => ranges.push(wide),
+            }
+        }
+        Self { ranges, weights }
+    }
+}
+
+fn average_precision(
+    scores: &[f64],
+    ranges: &[Range<usize>],
+    buffer: usize,
+    thresholds: &[Threshold],
+) -> f64 {
+    let buffered = BufferedLabels::new(scores.len(), ranges, buffer);
+    let labelled_rows = ranges.iter().map(Range::len).sum::<usize>() as f64;
+
+    let mut area = 0.0;
+    let mut last_recall = 0.0;
+    for threshold in thresholds {
+        let hits_in = |rows: &Range<usize>| -> f64 {
+            let alarms = rows.clone().filter(|row| scores[*row] >= threshold.score);
+            alarms.map(|row| buffered.weights[row]).sum()
         };
-        let (inside, all): (f64, f64) =
-            (ranges.iter().map(hits).sum(), widened.iter().map(hits).sum());
-        let found = widened.iter().filter(|rows| hits(rows) > 0.0).count() as f64;
-        let positives = labelled + (all - inside) / 2.0;
-        let recall = (all / positives).min(1.0) * found / widened.len() as f64;
-        area += (recall - last_recall) * all / alarms;
+        let labelled_hits: f64 = ranges.iter().map(hits_in).sum();
+        let hits: f64 = buffered.ranges.iter().map(hits_in).sum();
+        let found_ranges = buffered.ranges.iter().filter(|rows| hits_in(rows) > 0.0).count() as f64;
+
+        // The recall of rows is scaled by the share of the ranges that have any alarm.
+        let positives = labelled_rows + (hits - labelled_hits) / 2.0;
+        let recall = (hits / positives).min(1.0) * found_ranges / buffered.ranges.len() as f64;
+        area += (recall - last_recall) * hits / threshold.alarms;
         last_recall = recall;
     }
     area

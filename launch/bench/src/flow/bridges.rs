@@ -15,7 +15,8 @@ use crate::port::free_port;
 /// A bridge that is slower than the writer may have a backlog of many times the writing time.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The fields are dropped in their order: the processes end before their folder and domains are released.
+/// The fields are dropped in their order: the processes end before their folder and domains are
+/// released.
 pub struct Bridges {
     sending: Program,
     receiving: Program,

@@ -25,7 +25,8 @@ pub struct Load {
 
 impl Load {
     pub const LATENCY: Self = Self { bytes: 64, hertz: Some(1000) };
-    /// It shows that a route is open. No other load has samples of this size, which is ddsperf's smallest.
+    /// It shows that a route is open. No other load has samples of this size, which is ddsperf's
+    /// smallest.
     pub const PROBE: Self = Self { bytes: 12, hertz: Some(100) };
 
     pub fn unthrottled(bytes: usize) -> Self {
@@ -108,7 +109,8 @@ pub struct Report {
     pub bytes: usize,
     /// Samples since the reader started.
     pub total: u64,
-    /// The sum of each sample's distance from the expected number of its instance, where each distance is modulo 2³².
+    /// The sum of each sample's distance from the expected number of its instance, where each
+    /// distance is modulo 2³².
     gap_sum: u64,
 }
 
@@ -126,12 +128,14 @@ impl Report {
         (self.total - earlier.total) as f64 / (self.time - earlier.time)
     }
 
-    /// A step back adds almost 2³² to the sum of gaps, so the sum's high part counts such steps. In the rest, a late sample cancels
-    /// the gap that it had left, and each sample that is still missing counts once for every instance.
+    /// A step back adds almost 2³² to the sum of gaps, so the sum's high part counts such steps. In
+    /// the rest, a late sample cancels the gap that it had left, and each sample that is still
+    /// missing counts once for every instance.
     pub fn faults(&self) -> Faults {
         let open_gaps = self.gap_sum as i32;
         let steps_back = self.gap_sum.wrapping_add_signed(-i64::from(open_gaps)) >> 32;
-        // The rest is negative if the last sample was a late one. Losses are then hidden, but the reordering shows.
+        // The rest is negative if the last sample was a late one. Losses are then hidden, but the
+        // reordering shows.
         let lost = u64::try_from(open_gaps).unwrap_or(0) / u64::from(INSTANCES);
         Faults { lost, out_of_order: steps_back }
     }

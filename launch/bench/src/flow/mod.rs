@@ -1,16 +1,22 @@
-//! The path of a sample through `tidewire record`, `replay` and `bridge`, with another vendor's programs at both ends.
+//! The path of a sample through `tidewire record`, `replay` and `bridge`, with another vendor's
+//! programs at both ends.
 //!
-//! Each result is a ratio to the *direct* route of the same round, on which the writer reaches the reader without Tidewire. All
-//! endpoints are RELIABLE and KEEP_ALL, and all processes share all CPUs. There are three loads:
+//! Each result is a ratio to the *direct* route of the same round, on which the writer reaches the
+//! reader without Tidewire. All endpoints are RELIABLE and KEEP_ALL, and all processes share all
+//! CPUs. There are three loads:
 //!
-//! - **Throughput:** Cyclone DDS's `ddsperf` writes 100 instances as fast as it can. A rate counts what reaches the ddsperf reader,
-//!   or the recorder's disk, while the writer runs. Stalls lower it, and a backlog that arrives later does not raise it.
-//! - **Latency:** ddsperf writes 1,000 samples of 64 bytes a second. The latency is the time of reception, by the ddsperf reader or the
-//!   recorder, minus the source time. ddsperf reports percentiles for each second, so every route has the median over its seconds.
-//! - **500 topics:** 50 participants of plain Cyclone DDS write ten topics each, slowly until all flow and then as fast as they can.
+//! - **Throughput:** Cyclone DDS's `ddsperf` writes 100 instances as fast as it can. A rate counts
+//!   what reaches the ddsperf reader, or the recorder's disk, while the writer runs. Stalls lower
+//!   it, and a backlog that arrives later does not raise it.
+//! - **Latency:** ddsperf writes 1,000 samples of 64 bytes a second. The latency is the time of
+//!   reception, by the ddsperf reader or the recorder, minus the source time. ddsperf reports
+//!   percentiles for each second, so every route has the median over its seconds.
+//! - **500 topics:** 50 participants of plain Cyclone DDS write ten topics each, slowly until all
+//!   flow and then as fast as they can.
 //!
-//! A sample is *lost* if it never arrives although an earlier one did, and *out of order* if it arrives after a later one of its
-//! instance. ddsperf does not tell how many it wrote, so only the 500 topics also count losses after the last sample that arrived.
+//! A sample is *lost* if it never arrives although an earlier one did, and *out of order* if it
+//! arrives after a later one of its instance. ddsperf does not tell how many it wrote, so only the
+//! 500 topics also count losses after the last sample that arrived.
 //!
 //! Not measured: two machines, network cards, several readers.
 //!
@@ -51,7 +57,8 @@ pub use topics::far_end;
 #[derive(Clone, Debug)]
 pub struct Options {
     pub runs: usize,
-    /// How long a writer writes in each run: at least 2, since a reader's first second does not count.
+    /// How long a writer writes in each run: at least 2, since a reader's first second does not
+    /// count.
     pub seconds: u32,
     /// The sample sizes for throughput, in bytes: at least 16.
     pub sizes: Vec<usize>,
@@ -73,11 +80,13 @@ impl Default for Options {
     }
 }
 
-/// Measures in a temporary folder below `scratch`. `tidewire bench flow --far-end JOB` must call [`far_end`].
-/// The results of each load are added to `outcomes`, so that a later failure leaves them to the caller.
+/// Measures in a temporary folder below `scratch`. `tidewire bench flow --far-end JOB` must call
+/// [`far_end`]. The results of each load are added to `outcomes`, so that a later failure leaves
+/// them to the caller.
 ///
 /// # Errors
-/// ddsperf is missing, `only` selects nothing, a program fails, no sample arrives, or `stop` was set. Losses are results, not errors.
+/// ddsperf is missing, `only` selects nothing, a program fails, no sample arrives, or `stop` was
+/// set. Losses are results, not errors.
 pub fn run(
     options: &Options,
     programs: &Programs<'_>,
@@ -151,7 +160,8 @@ struct Rounds<'a> {
 }
 
 impl Rounds<'_> {
-    /// Measures the selected routes under one load. One run of the direct route is the baseline for all others of its round.
+    /// Measures the selected routes under one load. One run of the direct route is the baseline for
+    /// all others of its round.
     fn compare(
         &mut self,
         load: &str,

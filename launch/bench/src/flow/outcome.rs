@@ -61,19 +61,21 @@ impl Quantity {
     }
 }
 
-/// A figure beside the direct route's, and what its runs lost and cost. The fields' names are keys of the JSON output.
+/// A figure beside the direct route's, and what its runs lost and cost. The fields' names are keys
+/// of the JSON output.
 #[derive(Clone, Debug, Serialize)]
 pub struct Outcome {
     #[serde(flatten)]
     pub figure: Figure,
     /// `direct`, `record`, `replay`, `bridge in memory` or `bridge on disk`.
     pub route: &'static str,
-    /// Reliable samples lost in all runs together, since a median would hide a rare loss. `None` for a replay, whose loop repeats
-    /// the samples' numbers.
+    /// Reliable samples lost in all runs together, since a median would hide a rare loss. `None`
+    /// for a replay, whose loop repeats the samples' numbers.
     pub lost: Option<u64>,
     /// Samples that arrived after a later one of their instance, counted like `lost`.
     pub out_of_order: Option<u64>,
-    /// The median CPU time of a run: that of Tidewire's processes together, or on the direct route the reader's.
+    /// The median CPU time of a run: that of Tidewire's processes together, or on the direct route
+    /// the reader's.
     pub cpu_seconds: f64,
     /// The median peak memory of the largest of these processes.
     pub peak_mib: f64,
@@ -101,7 +103,8 @@ impl Outcome {
     }
 }
 
-/// For each of Tidewire's routes with several sizes: the geometric mean over them, and the size with the worst ratio.
+/// For each of Tidewire's routes with several sizes: the geometric mean over them, and the size
+/// with the worst ratio.
 pub fn summaries(throughputs: &[Outcome]) -> Vec<Outcome> {
     let mut summaries = Vec::new();
     for route in Route::ALL.into_iter().filter(|route| *route != Route::Direct).map(Route::name) {

@@ -15,10 +15,12 @@ use crate::{BenchError, usage};
 /// A recorder writes what it still holds before it ends.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// After an error or Ctrl-C, a program has this long to release its shared memory before it is killed.
+/// After an error or Ctrl-C, a program has this long to release its shared memory before it is
+/// killed.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-/// A suspended program may hold a lock that the work beside it needs, so it is resumed after this time in any case.
+/// A suspended program may hold a lock that the work beside it needs, so it is resumed after this
+/// time in any case.
 const MAX_SUSPENSION: Duration = Duration::from_secs(3);
 
 /// An error quotes this many of a program's last lines.
@@ -37,7 +39,7 @@ impl Usage {
     pub fn of(processes: &[u32]) -> Result<Self, BenchError> {
         let mut total = Self::default();
         for &process in processes {
-            let [_, peak_mib] = usage::memory(process).map_err(fail)?;
+            let peak_mib = usage::memory(process).map_err(fail)?.peak_mib;
             total.cpu_seconds += usage::cpu_seconds(process).map_err(fail)?;
             total.peak_mib = total.peak_mib.max(peak_mib);
         }
@@ -62,7 +64,8 @@ impl Program {
         command.stdin(Stdio::null());
         command.stdout(log.as_file().try_clone().map_err(fail)?);
         command.stderr(log.as_file().try_clone().map_err(fail)?);
-        // Ctrl-C must not reach it: our own signal would be its second, on which Tidewire exits without cleaning up.
+        // Ctrl-C must not reach it: our own signal would be its second, on which Tidewire exits
+        // without cleaning up.
         command.process_group(0);
         let child =
             command.spawn().map_err(|error| fail(format!("cannot start {name}: {error}")))?;

@@ -59,7 +59,8 @@ impl<'a> Recorder<'a> {
         Ok(Mark { time: Instant::now(), samples_on_disk })
     }
 
-    /// The samples per second that have reached the disk. Reception times would also count those that still wait in memory.
+    /// The samples per second that have reached the disk. Reception times would also count those
+    /// that still wait in memory.
     pub fn rate_since(&self, mark: &Mark) -> Result<f64, BenchError> {
         let seconds = mark.time.elapsed().as_secs_f64();
         Ok(self.samples_on_disk()?.saturating_sub(mark.samples_on_disk) as f64 / seconds)
@@ -81,7 +82,8 @@ impl<'a> Recorder<'a> {
     }
 }
 
-/// A recorded sample of ddsperf's type `KeyedSeq`. Samples of one batch share a reception time, and so sort by their number.
+/// A recorded sample of ddsperf's type `KeyedSeq`. Samples of one batch share a reception time, and
+/// so sort by their number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Arrival {
     pub reception_ns: i64,
@@ -105,7 +107,9 @@ pub fn arrivals(recording: &StoreReader, topic: &str) -> Result<Vec<Arrival>, Be
 
 pub fn tally(arrivals: &[Arrival], instances: u32) -> Tally {
     let mut tally = Tally::new(instances);
-    arrivals.iter().for_each(|arrival| tally.add(arrival.number));
+    for arrival in arrivals {
+        tally.add(arrival.number);
+    }
     tally
 }
 

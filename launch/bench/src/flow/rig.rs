@@ -14,7 +14,8 @@ use crate::dds::ddsperf::Ddsperf;
 use crate::tsdb::{Programs, interrupted};
 use crate::{BenchError, disk, usage};
 
-/// Keeps Cyclone DDS on loopback. Where that interface has no multicast, Tidewire finds it by unicast at the well-known ports.
+/// Keeps Cyclone DDS on loopback. Where that interface has no multicast, Tidewire finds it by
+/// unicast at the well-known ports.
 pub const CYCLONE_ON_LOOPBACK: (&str, &str) = (
     "CYCLONEDDS_URI",
     "<General><Interfaces><NetworkInterface name=\"lo\" multicast=\"true\"/></Interfaces></General>\

@@ -105,7 +105,8 @@ impl<'a> Stream<'a> {
         let mut bridges = Bridges::start(rig, log, TOPIC)?;
         let mut reader = PerfReader::start(rig, &bridges.reader_domain, self.load)?;
 
-        // A load that began before the bridges have connected would be a backlog, as after an outage.
+        // A load that began before the bridges have connected would be a backlog, as after an
+        // outage.
         let probe = start_writer(rig, &bridges.writer_domain, Load::PROBE)?;
         self.await_samples(&mut reader, Load::PROBE, || bridges.require_running())?;
         drop(probe);
@@ -121,7 +122,8 @@ impl<'a> Stream<'a> {
         Ok(Run { faults, usage: bridges.stop()?, ..run })
     }
 
-    /// Waits for the report of the second in which the first samples of `load` arrive. `check` fails if none can come.
+    /// Waits for the report of the second in which the first samples of `load` arrive. `check`
+    /// fails if none can come.
     fn await_samples(
         &self,
         reader: &mut PerfReader,
@@ -134,7 +136,8 @@ impl<'a> Stream<'a> {
         })
     }
 
-    /// Watches the reader for the writing time. The second in which the first samples arrive does not count.
+    /// Watches the reader for the writing time. The second in which the first samples arrive does
+    /// not count.
     fn observe(
         &self,
         reader: &mut PerfReader,
@@ -167,7 +170,8 @@ impl<'a> Stream<'a> {
     }
 }
 
-/// The latency of recorded samples as ddsperf's reader would report it: by seconds, without the first.
+/// The latency of recorded samples as ddsperf's reader would report it: by seconds, without the
+/// first.
 fn recorded_latency(arrivals: &[Arrival], seconds: u32) -> Latency {
     let mut latencies_by_second = vec![Vec::new(); seconds as usize];
     if let Some(first) = arrivals.first() {
@@ -193,7 +197,8 @@ fn recorded_latency(arrivals: &[Arrival], seconds: u32) -> Latency {
     Latency::over_seconds(&seconds)
 }
 
-/// When the clock of a sample's source time began. ddsperf 0.10 counts from the Unix epoch, and ddsperf 11 from the machine's start.
+/// When the clock of a sample's source time began. ddsperf 0.10 counts from the Unix epoch, and
+/// ddsperf 11 from the machine's start.
 fn source_epoch_ns(arrival: &Arrival) -> i64 {
     let uptime = clock_gettime(ClockId::Monotonic);
     let now_ns = now_ns();

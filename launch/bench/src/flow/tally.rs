@@ -6,7 +6,8 @@ pub struct Faults {
     pub out_of_order: u64,
 }
 
-/// The samples that arrived from one writer, which numbers them from 0 and writes its instances in turn.
+/// The samples that arrived from one writer, which numbers them from 0 and writes its instances in
+/// turn.
 #[derive(Clone, Debug)]
 pub struct Tally {
     count: u64,
@@ -27,7 +28,8 @@ impl Tally {
         let (lowest, highest) = self.range.unwrap_or((number, number));
         self.range = Some((lowest.min(number), highest.max(number)));
         let instance = number as usize % self.previous.len();
-        if self.previous[instance].replace(number) >= Some(number) {
+        let previous = self.previous[instance].replace(number);
+        if previous.is_some_and(|previous| previous >= number) {
             self.out_of_order += 1;
         }
     }
@@ -36,7 +38,8 @@ impl Tally {
         self.count
     }
 
-    /// The samples that need not be missed: those that arrived, and those written before the reader had matched.
+    /// The samples that need not be missed: those that arrived, and those written before the reader
+    /// had matched.
     pub fn accounted_for(&self) -> u64 {
         self.count + self.range.map_or(0, |(lowest, _)| u64::from(lowest))
     }
@@ -51,7 +54,8 @@ impl Tally {
     }
 }
 
-/// The number of a sample of ddsperf's type `KeyedSeq`, from the bytes after its header. Its writer is on this machine.
+/// The number of a sample of ddsperf's type `KeyedSeq`, from the bytes after its header. Its writer
+/// is on this machine.
 pub fn number_of(body: &[u8]) -> Option<u32> {
     body.first_chunk().copied().map(u32::from_ne_bytes)
 }

@@ -7,7 +7,15 @@ use tidewire_ingress::testing::Pair;
 
 /// Datagrams in one call.
 pub const BURST: usize = 32;
-const HEADERS: usize = 42;
+
+const ETHERNET_HEADER_BYTES: u16 = 14;
+const IP_HEADER_BYTES: u16 = 20;
+const UDP_HEADER_BYTES: u16 = 8;
+const PAYLOAD_OFFSET: usize = (ETHERNET_HEADER_BYTES + IP_HEADER_BYTES + UDP_HEADER_BYTES) as usize;
+
+const ETHERTYPE_IPV4: [u8; 2] = [0x08, 0x00];
+const SOURCE_PORT: u16 = 5000;
+const DESTINATION_PORT: u16 = 7500;
 
 /// Sends UDP datagrams from 10.9.0.2 to 10.9.0.1:7500 past the IP stack (AF_PACKET).
 pub struct Sender {
@@ -16,7 +24,8 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// For datagrams of `size` bytes on `link`, in the namespace of the calling thread.
+    /// Opens a socket for datagrams of `size` bytes on `link`, in the namespace of the calling
+    /// thread.
     pub fn new(link: &str, size: usize) -> io::Result<Self> {
         // SAFETY: the call takes only integers.
         let fd = unsafe { libc::socket(libc::AF_PACKET, libc::SOCK_RAW | libc::SOCK_CLOEXEC, 0) };
@@ -25,6 +34,7 @@ impl Sender {
         }
         // SAFETY: the successful call created this descriptor, and nothing else owns it.
         let fd = unsafe { OwnedFd::from_raw_fd(fd) };
+
         let name = std::ffi::CString::new(link)?;
         // SAFETY: the name ends with a NUL and outlives the call.
         let index = unsafe { libc::if_nametoindex(name.as_ptr()) };
@@ -40,18 +50,19 @@ impl Sender {
                 size_of::<libc::sockaddr_ll>() as libc::socklen_t,
             )
         };
-        let straight: libc::c_int = 1;
+
+        let enabled: libc::c_int = 1;
         // SAFETY: the option's value is the `c_int` pointed to, whose size is given.
-        let set = unsafe {
+        let bypassed = unsafe {
             libc::setsockopt(
                 fd.as_raw_fd(),
                 libc::SOL_PACKET,
                 libc::PACKET_QDISC_BYPASS,
-                (&raw const straight).cast(),
+                (&raw const enabled).cast(),
                 size_of::<libc::c_int>() as libc::socklen_t,
             )
         };
-        if bound != 0 || set != 0 {
+        if bound != 0 || bypassed != 0 {
             return Err(io::Error::last_os_error());
         }
         Ok(Self { fd, frames: vec![frame(size); BURST] })
@@ -60,6 +71,7 @@ impl Sender {
     /// Sends to an unused MAC address from now on.
     pub fn use_unknown_mac(&mut self) {
         for frame in &mut self.frames {
+            // This is the last byte of the destination.
             frame[5] = 0xee;
         }
     }
@@ -81,6 +93,7 @@ impl Sender {
                 message
             })
             .collect();
+
         let mut sent = 0;
         while sent < messages.len() {
             let rest = &mut messages[sent..];
@@ -109,9 +122,9 @@ impl Sender {
     }
 
     /// Sends one datagram that begins with `start`.
-    pub fn one(&mut self, start: &[u8; 8]) -> io::Result<()> {
+    pub fn send_one(&mut self, start: &[u8; 8]) -> io::Result<()> {
         let frame = &mut self.frames[0];
-        frame[HEADERS..HEADERS + 8].copy_from_slice(start);
+        frame[PAYLOAD_OFFSET..PAYLOAD_OFFSET + 8].copy_from_slice(start);
         // SAFETY: the frame has the length given and outlives the call.
         let sent =
             unsafe { libc::send(self.fd.as_raw_fd(), frame.as_ptr().cast(), frame.len(), 0) };
@@ -121,14 +134,27 @@ impl Sender {
 
 /// A datagram of `size` bytes with all headers; the UDP checksum is left out, as IPv4 allows.
 fn frame(size: usize) -> Vec<u8> {
-    let udp = size as u16 + 8;
-    let mut ip = vec![0x45, 0, 0, 0, 0, 1, 0x40, 0, 64, 17, 0, 0, 10, 9, 0, 2, 10, 9, 0, 1];
-    ip[2..4].copy_from_slice(&(udp + 20).to_be_bytes());
-    let sum: u32 = ip.chunks(2).map(|w| u32::from(u16::from_be_bytes([w[0], w[1]]))).sum();
-    let check = !((sum & 0xffff) + (sum >> 16)) as u16;
-    ip[10..12].copy_from_slice(&check.to_be_bytes());
-    let mut frame = [&Pair::MAC_HERE[..], &Pair::MAC_THERE, &[0x08, 0x00], &ip].concat();
-    frame.extend([5000, 7500, udp, 0].iter().flat_map(|word: &u16| word.to_be_bytes()));
-    frame.resize(HEADERS + size, 7);
+    let udp_length = size as u16 + UDP_HEADER_BYTES;
+    let udp_header = [SOURCE_PORT, DESTINATION_PORT, udp_length, 0];
+
+    let mut frame = [&Pair::MAC_HERE[..], &Pair::MAC_THERE, &ETHERTYPE_IPV4].concat();
+    frame.extend(ip_header(udp_length));
+    frame.extend(udp_header.into_iter().flat_map(u16::to_be_bytes));
+    frame.resize(PAYLOAD_OFFSET + size, 7);
     frame
+}
+
+fn ip_header(udp_length: u16) -> Vec<u8> {
+    let mut header = vec![0x45, 0]; // version 4, no options
+    header.extend((udp_length + IP_HEADER_BYTES).to_be_bytes());
+    header.extend([0, 1, 0x40, 0]); // identification, "don't fragment"
+    header.extend([64, 17, 0, 0]); // time to live, UDP, room for the checksum
+    header.extend([10, 9, 0, 2]); // source
+    header.extend([10, 9, 0, 1]); // destination
+
+    let words = header.chunks(2).map(|pair| u16::from_be_bytes([pair[0], pair[1]]));
+    let sum: u32 = words.map(u32::from).sum();
+    let checksum = !((sum & 0xffff) + (sum >> 16)) as u16;
+    header[10..12].copy_from_slice(&checksum.to_be_bytes());
+    header
 }

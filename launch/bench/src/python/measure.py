@@ -1,7 +1,8 @@
 """Tidewire beside `cyclonedds` and `duckdb`: `measure.py RUNS ONLY`.
 
 Each side has a Python process that writes and one that reads, RELIABLE and KEEP_ALL, on loopback. Readers wait without polling, and
-look at the last byte of each sample. A line of the output is a run of both sides, or a text that says what is measured now.
+look at the last byte of each sample. The near process measures, and the far one responds.
+A line of the output is a run of both sides, or a text that says what is measured now.
 """
 
 import contextlib
@@ -28,7 +29,17 @@ LOOPBACK = (
     '<Discovery><ParticipantIndex>auto</ParticipantIndex><Peers><Peer address="127.0.0.1"/></Peers></Discovery>'
 )
 
-#: Writes a number and bytes; waits for samples, and gives their numbers.
+#: Every byte of a sample has this value.
+FILL = 7
+
+# The number of a sample tells the far process what to do. It ends each response with DONE.
+QUIT = -1
+GREET = 0
+FLOOD = 1
+ECHO = 2
+DONE = 0
+
+#: The first function writes a number and bytes. The second waits for samples, and returns their numbers.
 Ends = tuple[Callable[[int, bytes], None], Callable[[], list[int]]]
 
 
@@ -37,12 +48,13 @@ def ours(writes: str, reads: str, size: int) -> Ends:
 
     block = tidewire.parse(f"@final struct Block {{ long number; octet data[{size}]; }};").Block
     bus = tidewire.Participant(DOMAIN, interfaces="lo")
-    reader, writer = bus.reader(reads, block, reliable=True), bus.writer(writes, block)
+    reader = bus.reader(reads, block, reliable=True)
+    writer = bus.writer(writes, block)
     writer.wait_for_readers(1, TIMEOUT)
 
     def take() -> list[int]:
         data = reader.recv(TIMEOUT).data
-        return [data.number] if data.data[-1] == 7 else []
+        return [data.number] if data.data[-1] == FILL else []
 
     return lambda number, data: writer.write(block(number, data)), take
 
@@ -50,17 +62,20 @@ def ours(writes: str, reads: str, size: int) -> Ends:
 def theirs(writes: str, reads: str, size: int) -> Ends:
     os.environ["CYCLONEDDS_URI"] = LOOPBACK
     core, domain, idl, pub, sub, topic = (
-        importlib.import_module(f"cyclonedds.{it}") for it in ("core", "domain", "idl", "pub", "sub", "topic")
+        importlib.import_module(f"cyclonedds.{name}") for name in ("core", "domain", "idl", "pub", "sub", "topic")
     )
-    # Its fastest way: an array of octets is copied whole, a sequence number by number.
+    # This is the package's fastest type: an array of octets is copied whole, a sequence number by number.
     block = idl.make_idl_struct("Block", "Block", {"number": idl.types.int32, "data": idl.types.array[idl.types.uint8, size]})
     limit = int(TIMEOUT * 1e9)
     policies = core.Policy.Reliability.Reliable(limit), core.Policy.History.KeepAll, core.Policy.ResourceLimits(max_samples=4096)
-    bus, qos = domain.DomainParticipant(DOMAIN), core.Qos(*policies)
+    qos = core.Qos(*policies)
+
+    bus = domain.DomainParticipant(DOMAIN)
     reader = sub.DataReader(bus, topic.Topic(bus, reads, block), qos)
     writer = pub.DataWriter(bus, topic.Topic(bus, writes, block), qos)
     waits = core.WaitSet(bus)
     waits.attach(core.ReadCondition(reader, core.SampleState.Any | core.ViewState.Any | core.InstanceState.Any))
+
     end = time.monotonic() + TIMEOUT
     while not (writer.get_matched_subscriptions() and reader.get_matched_publications()) and time.monotonic() < end:
         time.sleep(0.01)
@@ -69,7 +84,7 @@ def theirs(writes: str, reads: str, size: int) -> Ends:
         while not (samples := reader.take(64)):
             if not waits.wait(limit):
                 raise TimeoutError("no sample comes")
-        return [it.number for it in samples if isinstance(it, block) and it.data[-1] == 7]
+        return [sample.number for sample in samples if isinstance(sample, block) and sample.data[-1] == FILL]
 
     return lambda number, data: writer.write(block(number, data)), take
 
@@ -77,46 +92,60 @@ def theirs(writes: str, reads: str, size: int) -> Ends:
 SIDES = {"ours": ours, "theirs": theirs}
 
 
+def samples_per_second(side: str, ends: Ends, data: bytes) -> float:
+    write, take = ends
+    write(FLOOD, data)
+    # The clock starts with the first samples, which do not count.
+    numbers = take()
+    begun = time.perf_counter()
+    before = len(numbers)
+    while numbers[-1] > DONE:
+        numbers += take()
+    rate = (len(numbers) - before) / (time.perf_counter() - begun)
+
+    if numbers[:-1] != list(range(1, len(numbers))):
+        raise RuntimeError(f"{side}: samples are missing")
+    return rate
+
+
+def round_trip_us(ends: Ends, data: bytes) -> float:
+    write, take = ends
+    trips = []
+    end = time.perf_counter() + SECONDS
+    while (begun := time.perf_counter()) < end:
+        write(ECHO, data)
+        take()
+        trips.append(time.perf_counter() - begun)
+    return statistics.median(trips) * 1e6
+
+
 def near(side: str, kind: str, size: int) -> float:
-    """Samples a second that it takes, or microseconds there and back."""
-    write, take = SIDES[side]("ask", "answer", size)
-    data, figure = bytes([7]) * size, 0.0
+    ends = SIDES[side]("ask", "answer", size)
+    write, take = ends
+    data = bytes([FILL]) * size
     # The first reply shows that both directions are matched.
-    write(0, data)
+    write(GREET, data)
     take()
-    if kind == "rate":
-        write(1, data)
-        numbers = take()
-        begun, before = time.perf_counter(), len(numbers)
-        while numbers[-1] > 0:
-            numbers += take()
-        figure = (len(numbers) - before) / (time.perf_counter() - begun)
-        if numbers[:-1] != list(range(1, len(numbers))):
-            raise RuntimeError(f"{side}: samples are missing")
-    else:
-        trips, end = [], time.perf_counter() + SECONDS
-        while (begun := time.perf_counter()) < end:
-            write(2, data)
-            take()
-            trips.append(time.perf_counter() - begun)
-        figure = statistics.median(trips) * 1e6
-    write(-1, data)
+
+    figure = samples_per_second(side, ends, data) if kind == "rate" else round_trip_us(ends, data)
+    write(QUIT, data)
     return figure
 
 
 def far(side: str, size: int) -> None:
-    """Echoes each sample. A sample numbered 1 makes it write unthrottled for a while."""
+    """Responds to each sample. For FLOOD, it first writes numbered samples for a while, unthrottled."""
     write, take = SIDES[side]("answer", "ask", size)
-    data = bytes([7]) * size
+    data = bytes([FILL]) * size
     while True:
-        for asked in take():
-            if asked < 0:
+        for request in take():
+            if request == QUIT:
                 return
-            number, end = 1, time.perf_counter() + SECONDS
-            while asked == 1 and time.perf_counter() < end:
+            number = 1
+            end = time.perf_counter() + SECONDS
+            while request == FLOOD and time.perf_counter() < end:
                 write(number, data)
                 number += 1
-            write(0, data)
+            write(DONE, data)
 
 
 def exchange(side: str, kind: str, size: int) -> float:
@@ -137,12 +166,14 @@ def rows() -> tuple[Path, Path]:
     import pyarrow.parquet
 
     say(f"writing {ROWS:,} rows")
-    file, folder = Path(__file__).with_name("vibration.parquet"), Path(__file__).with_name("recording")
-    step, noise = np.arange(ROWS) // 10, np.random.default_rng(1)
+    file = Path(__file__).with_name("vibration.parquet")
+    folder = Path(__file__).with_name("recording")
+    step = np.arange(ROWS) // 10
+    noise = np.random.default_rng(1)
     columns = {
         "time": pa.array(1_800_000_000_000_000_000 + step * 1_000_000, pa.timestamp("ns", "UTC")),
-        "point": pa.array([f"pump{it}" for it in range(10)]).take(np.arange(ROWS) % 10),
-        **{axis: np.round(np.sin(step * 0.157 + at) + noise.normal(0, 0.1, ROWS), 4) for at, axis in enumerate("xyz")},
+        "point": pa.array([f"pump{number}" for number in range(10)]).take(np.arange(ROWS) % 10),
+        **{axis: np.round(np.sin(step * 0.157 + phase) + noise.normal(0, 0.1, ROWS), 4) for phase, axis in enumerate("xyz")},
     }
     pyarrow.parquet.write_table(pa.table(columns), file)
     subprocess.run(
@@ -197,8 +228,8 @@ def say(what: object) -> None:
 
 def main(runs: int, only: str) -> None:
     chosen = [case for case in cases() if only in case.name]
-    needs = dict.fromkeys(["tidewire", *(it for case in chosen for it in case.needs)])
-    if missing := [it for it in needs if importlib.util.find_spec(it) is None]:
+    needs = dict.fromkeys(["tidewire", *(package for case in chosen for package in case.needs)])
+    if missing := [package for package in needs if importlib.util.find_spec(package) is None]:
         sys.exit(f"{sys.executable} lacks packages: pip install {' '.join(missing)}")
     for case in chosen:
         for run in range(runs):

@@ -3,16 +3,16 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use crate::script::Script;
+use crate::script::{RunKind, Script};
 use crate::{BenchError, Figure};
 
 const SCRIPT: Script = Script {
     name: "python",
     files: &[("measure.py", include_str!("measure.py"))],
     kinds: &[
-        ("rate", "1/s", "cyclonedds"),
-        ("trip", "µs", "cyclonedds"),
-        ("rows", "1/s", "duckdb"),
+        RunKind { name: "rate", unit: "1/s", peer: "cyclonedds" },
+        RunKind { name: "trip", unit: "µs", peer: "cyclonedds" },
+        RunKind { name: "rows", unit: "1/s", peer: "duckdb" },
     ],
 };
 

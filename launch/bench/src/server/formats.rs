@@ -12,10 +12,10 @@ pub struct Format {
     pub(super) path: &'static str,
     /// Parameters of the path.
     pub(super) params: &'static [(&'static str, &'static str)],
-    encode: fn(&[Row<'_>]) -> Vec<u8>,
+    encode: fn(&[ParsedLine<'_>]) -> Vec<u8>,
 }
 
-/// All of them, line protocol first.
+/// The formats that are measured. Line protocol is the first.
 pub const FORMATS: [Format; 5] = [
     Format { name: "line protocol", path: "/write", params: &[], encode: lines },
     Format { name: "JSON", path: "/ingest", params: &[("format", "json")], encode: json },
@@ -36,28 +36,32 @@ const CSV: &[(&str, &str)] = &[
 ];
 
 impl Format {
-    /// Lines of the table `cpu`, without escapes, in this format.
+    /// Converts lines of the table `cpu`, which must have no escapes, to this format.
     pub fn encode(&self, lines: &[u8]) -> Vec<u8> {
         let text = String::from_utf8_lossy(lines);
-        let rows: Vec<Row<'_>> = text.split_inclusive('\n').filter_map(Row::of).collect();
+        let rows: Vec<ParsedLine<'_>> =
+            text.split_inclusive('\n').filter_map(ParsedLine::parse).collect();
         (self.encode)(&rows)
     }
 }
 
-struct Row<'a> {
+struct ParsedLine<'a> {
     line: &'a str,
     tags: Vec<(&'a str, &'a str)>,
     fields: Vec<(&'a str, &'a str)>,
     time: &'a str,
 }
 
-impl<'a> Row<'a> {
-    fn of(line: &'a str) -> Option<Self> {
+impl<'a> ParsedLine<'a> {
+    fn parse(line: &'a str) -> Option<Self> {
         let mut parts = line.trim_end().split(' ');
-        let mut pairs = || -> Option<Vec<_>> {
-            Some(parts.next()?.split(',').filter_map(|pair| pair.split_once('=')).collect())
-        };
-        Some(Self { line, tags: pairs()?, fields: pairs()?, time: parts.next()? })
+        let tags = named_values(parts.next()?);
+        let fields = named_values(parts.next()?);
+        Some(Self { line, tags, fields, time: parts.next()? })
+    }
+
+    fn columns(&self) -> impl Iterator<Item = &(&'a str, &'a str)> {
+        self.tags.iter().chain(&self.fields)
     }
 
     fn named_tags(&self) -> HashMap<String, String> {
@@ -69,26 +73,31 @@ impl<'a> Row<'a> {
     }
 }
 
+/// Splits `a=1,b=2`. The table's name in front of the tags has no `=`, and is left out.
+fn named_values(text: &str) -> Vec<(&str, &str)> {
+    text.split(',').filter_map(|pair| pair.split_once('=')).collect()
+}
+
 fn number(text: &str) -> f64 {
     text.parse().unwrap_or_default()
 }
 
-fn lines(rows: &[Row<'_>]) -> Vec<u8> {
+fn lines(rows: &[ParsedLine<'_>]) -> Vec<u8> {
     rows.iter().flat_map(|row| row.line.bytes()).collect()
 }
 
-fn json(rows: &[Row<'_>]) -> Vec<u8> {
+fn json(rows: &[ParsedLine<'_>]) -> Vec<u8> {
     let mut out = String::from("[");
-    for (at, row) in rows.iter().enumerate() {
-        out += if at == 0 { "" } else { "," };
+    for (index, row) in rows.iter().enumerate() {
+        out += if index == 0 { "" } else { "," };
         out += "{\"measurement\":\"cpu\",\"tags\":{";
-        for (at, (name, value)) in row.tags.iter().enumerate() {
-            let comma = if at == 0 { "" } else { "," };
+        for (index, (name, value)) in row.tags.iter().enumerate() {
+            let comma = if index == 0 { "" } else { "," };
             let _ = write!(out, "{comma}\"{name}\":\"{value}\"");
         }
         out += "},\"fields\":{";
-        for (at, (name, value)) in row.fields.iter().enumerate() {
-            let comma = if at == 0 { "" } else { "," };
+        for (index, (name, value)) in row.fields.iter().enumerate() {
+            let comma = if index == 0 { "" } else { "," };
             let _ = write!(out, "{comma}\"{name}\":{value}");
         }
         let _ = write!(out, "}},\"timestamp\":{}}}", row.time);
@@ -97,29 +106,29 @@ fn json(rows: &[Row<'_>]) -> Vec<u8> {
     out.into_bytes()
 }
 
-fn csv(rows: &[Row<'_>]) -> Vec<u8> {
-    let columns =
-        |row: &Row<'_>, out: &mut String, first: &str, which: fn(&(&str, &str)) -> String| {
-            *out += first;
-            for pair in row.tags.iter().chain(&row.fields) {
-                out.push(',');
-                *out += &which(pair);
-            }
-            out.push('\n');
-        };
+fn csv(rows: &[ParsedLine<'_>]) -> Vec<u8> {
     let mut out = String::new();
     if let Some(row) = rows.first() {
-        columns(row, &mut out, "time", |(name, _)| (*name).to_owned());
+        push_csv_line(&mut out, "time", row.columns().map(|(name, _)| *name));
     }
     for row in rows {
-        columns(row, &mut out, row.time, |(_, value)| (*value).to_owned());
+        push_csv_line(&mut out, row.time, row.columns().map(|(_, value)| *value));
     }
     out.into_bytes()
 }
 
-fn points(rows: &[Row<'_>]) -> Vec<u8> {
+fn push_csv_line<'a>(out: &mut String, time: &str, cells: impl Iterator<Item = &'a str>) {
+    out.push_str(time);
+    for cell in cells {
+        out.push(',');
+        out.push_str(cell);
+    }
+    out.push('\n');
+}
+
+fn points(rows: &[ParsedLine<'_>]) -> Vec<u8> {
     let value = |text: &str| Value { double_value: Some(number(text)) };
-    let point = |row: &Row<'_>| Point {
+    let point = |row: &ParsedLine<'_>| Point {
         measurement: "cpu".into(),
         tags: row.named_tags(),
         fields: row.fields.iter().map(|(name, text)| ((*name).to_owned(), value(text))).collect(),
@@ -128,30 +137,35 @@ fn points(rows: &[Row<'_>]) -> Vec<u8> {
     Points { points: rows.iter().map(point).collect(), series: Vec::new() }.encode_to_vec()
 }
 
-fn series(rows: &[Row<'_>]) -> Vec<u8> {
-    let mut all: Vec<Series> = Vec::new();
-    let mut places = HashMap::new();
+fn series(rows: &[ParsedLine<'_>]) -> Vec<u8> {
+    let mut series: Vec<Series> = Vec::new();
+    let mut index_by_tags = HashMap::new();
     for row in rows {
-        let place = *places.entry(&row.tags).or_insert_with(|| {
-            let column =
-                |(name, _): &(&str, &str)| Column { name: (*name).into(), doubles: vec![] };
-            all.push(Series {
-                measurement: "cpu".into(),
-                tags: row.named_tags(),
-                times: Vec::new(),
-                columns: row.fields.iter().map(column).collect(),
-            });
-            all.len() - 1
-        });
-        all[place].times.push(row.time());
-        for (column, (_, text)) in all[place].columns.iter_mut().zip(&row.fields) {
+        let index = *index_by_tags.entry(&row.tags).or_insert(series.len());
+        if index == series.len() {
+            series.push(empty_series(row));
+        }
+
+        series[index].times.push(row.time());
+        for (column, (_, text)) in series[index].columns.iter_mut().zip(&row.fields) {
             column.doubles.push(number(text));
         }
     }
-    Points { points: Vec::new(), series: all }.encode_to_vec()
+    Points { points: Vec::new(), series }.encode_to_vec()
 }
 
-/// As `points.proto` has it; of values only numbers.
+fn empty_series(row: &ParsedLine<'_>) -> Series {
+    let columns =
+        row.fields.iter().map(|(name, _)| Column { name: (*name).into(), doubles: Vec::new() });
+    Series {
+        measurement: "cpu".into(),
+        tags: row.named_tags(),
+        times: Vec::new(),
+        columns: columns.collect(),
+    }
+}
+
+/// This and the following messages mirror `points.proto`, as far as numbers need it.
 #[derive(Message)]
 struct Points {
     #[prost(message, repeated, tag = "1")]

@@ -43,7 +43,7 @@ fn fail(what: impl ToString) -> BenchError {
 }
 
 /// The settings of a benchmark, and its progress listener.
-struct Bench<'a, 'l> {
+struct ServerBench<'a, 'l> {
     runs: usize,
     only: &'a str,
     programs: &'a Programs<'a>,
@@ -64,14 +64,14 @@ pub fn run(
     listener: &mut Listener<'_>,
 ) -> Result<Vec<Figure>, BenchError> {
     let scratch = disk::temp_dir(scratch).map_err(fail)?;
-    let mut bench = Bench { runs, only, programs, scratch: scratch.path(), listener };
+    let mut bench = ServerBench { runs, only, programs, scratch: scratch.path(), listener };
     let mut ours = bench.start(Database::Tidewire)?;
     let mut figures = bench.formats(&mut ours)?;
     figures.extend(bench.subscribers(&mut ours)?);
     Ok(figures)
 }
 
-impl Bench<'_, '_> {
+impl ServerBench<'_, '_> {
     fn start(&mut self, database: Database) -> Result<Server, BenchError> {
         (self.listener.progress)(&format!("{} starts", database.name()));
         Server::start(database, self.programs, self.scratch, CLIENTS, self.listener.stop)
@@ -83,10 +83,11 @@ impl Bench<'_, '_> {
         interrupted(self.listener.stop)
     }
 
-    /// Each format beside InfluxDB.
+    /// Measures each format beside InfluxDB.
     fn formats(&mut self, ours: &mut Server) -> Result<Vec<Figure>, BenchError> {
         let name = |format: &Format| format!("rows written, {}", format.name);
-        let wanted: Vec<_> = FORMATS.iter().filter(|it| name(it).contains(self.only)).collect();
+        let wanted: Vec<_> =
+            FORMATS.iter().filter(|format| name(format).contains(self.only)).collect();
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
@@ -97,67 +98,84 @@ impl Bench<'_, '_> {
                 None
             }
         };
-        let mut rows = Rows::new(self.runs * (wanted.len() + 1) * ROWS_PER_RUN);
-        let (mut rates, mut peers) = (vec![Vec::new(); wanted.len()], Vec::new());
+
+        let mut rows = RowSupply::new(self.runs * (wanted.len() + 1) * ROWS_PER_RUN);
+        let mut rates = vec![Vec::new(); wanted.len()];
+        let mut peer_rates = Vec::new();
         for run in 1..=self.runs {
             if let Some(theirs) = &mut theirs {
                 self.begin(run, "InfluxDB")?;
-                ours.pause(true)?;
-                theirs.pause(false)?;
-                peers.push(rate(theirs, &FORMATS[0], &rows.next())?);
-                theirs.pause(true)?;
-                ours.pause(false)?;
+                ours.suspend()?;
+                theirs.resume()?;
+                peer_rates.push(rate(theirs, &FORMATS[0], &rows.next_run())?);
+                theirs.suspend()?;
+                ours.resume()?;
             }
             for (format, rates) in wanted.iter().zip(&mut rates) {
                 self.begin(run, format.name)?;
-                rates.push(rate(ours, format, &rows.next())?);
+                rates.push(rate(ours, format, &rows.next_run())?);
             }
         }
+
         let figure = |(format, rates): (&&Format, &Vec<f64>)| {
-            Figure::of_runs(name(format), "1/s", rates, "InfluxDB, line protocol", &peers)
+            Figure::of_runs(name(format), "1/s", rates, "InfluxDB, line protocol", &peer_rates)
         };
         Ok(wanted.iter().zip(&rates).map(figure).collect())
     }
 
-    /// Lines with and without subscribers.
+    /// Returns the seconds that the server takes for the rows of a run with or without subscribers.
+    fn time_long_write(
+        &self,
+        server: &mut Server,
+        rows: &mut RowSupply,
+    ) -> Result<f64, BenchError> {
+        let mut seconds = 0.0;
+        for _ in 0..SUBSCRIBER_RUN_FACTOR {
+            interrupted(self.listener.stop)?;
+            seconds +=
+                ROWS_PER_RUN as f64 / rate(server, &FORMATS[0], &rows.next_run_in_many_tables())?;
+        }
+        Ok(seconds)
+    }
+
+    /// Measures line protocol with and without subscribers.
     fn subscribers(&mut self, ours: &mut Server) -> Result<Vec<Figure>, BenchError> {
         let name = format!("rows written while {SUBSCRIBERS} follow {TABLES} tables");
         if !name.contains(self.only) {
             return Ok(Vec::new());
         }
-        let mut rows = Rows::new(2 * self.runs * SUBSCRIBER_RUN_FACTOR * ROWS_PER_RUN);
-        let (mut rates, mut each) = ([Vec::new(), Vec::new()], Vec::new());
+        let mut rows = RowSupply::new(2 * self.runs * SUBSCRIBER_RUN_FACTOR * ROWS_PER_RUN);
+        let mut rates = [Vec::new(), Vec::new()];
+        let mut subscriber_rates = Vec::new();
         for run in 1..=self.runs {
             // Alternate which case goes first.
             for followed in [run % 2 == 1, run % 2 == 0] {
                 self.begin(run, if followed { "with subscribers" } else { "without subscribers" })?;
                 // Background work of the last run must not count in this one.
                 ours.settle(SETTLE_TIME, self.listener.stop)?;
-                let subscribers = followed
-                    .then(|| Subscribers::start(ours.address(), SUBSCRIBERS, "*cpu_*"))
-                    .transpose()?;
-                let mut seconds = 0.0;
-                for _ in 0..SUBSCRIBER_RUN_FACTOR {
-                    interrupted(self.listener.stop)?;
-                    seconds +=
-                        ROWS_PER_RUN as f64 / rate(ours, &FORMATS[0], &rows.next_of_tables())?;
-                }
+                let subscribers = if followed {
+                    Some(Subscribers::start(ours.address(), SUBSCRIBERS, "*cpu_*")?)
+                } else {
+                    None
+                };
+
+                let seconds = self.time_long_write(ours, &mut rows)?;
                 rates[usize::from(followed)]
                     .push((SUBSCRIBER_RUN_FACTOR * ROWS_PER_RUN) as f64 / seconds);
                 if let Some(subscribers) = subscribers {
-                    each.push(subscribers.end()? as f64 / seconds);
+                    subscriber_rates.push(subscribers.end()? as f64 / seconds);
                 }
             }
         }
         let [alone, followed] = &rates;
         Ok(vec![
             Figure::of_runs(name, "1/s", followed, "nobody follows", alone),
-            Figure::of_runs("what each subscriber gets", "B/s", &each, "", &[]),
+            Figure::of_runs("what each subscriber gets", "B/s", &subscriber_rates, "", &[]),
         ])
     }
 }
 
-/// Rows a second.
+/// Writes the batches in a format, and returns the rows per second.
 fn rate(server: &mut Server, format: &Format, batches: &[Vec<u8>]) -> Result<f64, BenchError> {
     // Encode first, so that it does not count as the server's time.
     let bodies: Vec<Vec<u8>> = batches.iter().map(|rows| format.encode(rows)).collect();
@@ -168,30 +186,31 @@ fn rate(server: &mut Server, format: &Format, batches: &[Vec<u8>]) -> Result<f64
 }
 
 /// New rows for each run.
-struct Rows(Lines);
+struct RowSupply(Lines);
 
-impl Rows {
+impl RowSupply {
     fn new(rows: usize) -> Self {
         let load = Load { decimals: 2, ..Load::default() };
         let seconds = rows.div_ceil(load.hosts) * load.step as usize;
-        // An hour more than needed.
+        // The extra hour is a margin.
         Self(Load { hours: seconds as f64 / 3600.0 + 1.0, ..load }.lines())
     }
 
-    fn next(&mut self) -> Vec<Vec<u8>> {
+    fn next_run(&mut self) -> Vec<Vec<u8>> {
         (0..ROWS_PER_RUN / ROWS_PER_REQUEST).map(|_| self.0.take(ROWS_PER_REQUEST)).collect()
     }
 
-    /// The same, with the hosts spread over the tables `cpu_0` to `cpu_19`.
-    fn next_of_tables(&mut self) -> Vec<Vec<u8>> {
-        let spread = |rows: Vec<u8>| {
-            let mut spread = Vec::with_capacity(rows.len() + 3 * ROWS_PER_REQUEST);
-            for (at, row) in rows.split_inclusive(|byte| *byte == b'\n').enumerate() {
-                spread.extend_from_slice(format!("cpu_{}", at % TABLES).as_bytes());
-                spread.extend_from_slice(row.strip_prefix(b"cpu").unwrap_or(row));
-            }
-            spread
-        };
-        self.next().into_iter().map(spread).collect()
+    fn next_run_in_many_tables(&mut self) -> Vec<Vec<u8>> {
+        self.next_run().into_iter().map(|lines| spread_over_tables(&lines)).collect()
     }
+}
+
+/// Moves lines of the table `cpu` to the tables `cpu_0` to `cpu_19`, in turn.
+fn spread_over_tables(lines: &[u8]) -> Vec<u8> {
+    let mut spread = Vec::with_capacity(lines.len() + "_19".len() * ROWS_PER_REQUEST);
+    for (index, line) in lines.split_inclusive(|byte| *byte == b'\n').enumerate() {
+        spread.extend_from_slice(format!("cpu_{}", index % TABLES).as_bytes());
+        spread.extend_from_slice(line.strip_prefix(b"cpu").unwrap_or(line));
+    }
+    spread
 }

@@ -29,17 +29,17 @@ impl Subscribers {
         let connect = |_| connect(server, tables);
         let streams: Vec<TcpStream> = (0..count).map(connect).collect::<Result<_, _>>()?;
         let poll = epoll::create(CreateFlags::CLOEXEC).map_err(fail)?;
-        for (at, stream) in streams.iter().enumerate() {
-            epoll::add(&poll, stream, EventData::new_u64(at as u64), EventFlags::IN)
+        for (index, stream) in streams.iter().enumerate() {
+            epoll::add(&poll, stream, EventData::new_u64(index as u64), EventFlags::IN)
                 .map_err(fail)?;
         }
         let stop = Arc::new(AtomicBool::new(false));
-        let until = stop.clone();
-        let reader = std::thread::spawn(move || read(&poll, &streams, &until));
+        let reader_stop = stop.clone();
+        let reader = std::thread::spawn(move || read(&poll, &streams, &reader_stop));
         Ok(Self { stop, reader })
     }
 
-    /// Bytes that each one received.
+    /// Disconnects them, and returns the bytes that one has received on average.
     ///
     /// # Errors
     /// One received nothing.
@@ -60,6 +60,7 @@ fn connect(server: SocketAddr, tables: &str) -> Result<TcpStream, BenchError> {
          upgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: dGlkZXdpcmUgYmVuY2hlcw==\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).map_err(fail)?;
+
     // Nothing follows the response head until rows are written.
     let mut head = BufReader::new(&stream).lines();
     let status = head.next().transpose().map_err(fail)?.unwrap_or_default();
@@ -75,7 +76,7 @@ fn connect(server: SocketAddr, tables: &str) -> Result<TcpStream, BenchError> {
     Ok(stream)
 }
 
-/// Bytes of each stream.
+/// Reads until `stop` is set, and returns how many bytes each stream has had.
 fn read(
     poll: &OwnedFd,
     streams: &[TcpStream],
@@ -88,10 +89,10 @@ fn read(
     while !stop.load(Ordering::Relaxed) {
         epoll::wait(poll, rustix::buffer::spare_capacity(&mut ready), timeout.as_ref())?;
         for event in ready.drain(..) {
-            let at = event.data.u64() as usize;
+            let index = event.data.u64() as usize;
             // The kernel discards the bytes without copying them: they would go over a network.
-            let (_, count) = recv(&streams[at], &mut buffer[..], RecvFlags::TRUNC)?;
-            bytes[at] += count as u64;
+            let (_, count) = recv(&streams[index], &mut buffer[..], RecvFlags::TRUNC)?;
+            bytes[index] += count as u64;
         }
     }
     Ok(bytes)

@@ -2,19 +2,27 @@
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, WriteError, now_ns};
 use tidewire_qos::Qos;
 
 use super::link::Link;
-use super::{BENCH, TIMEOUT, Way, free_port};
+use super::{CDR_HEADER, SiteTransport, TIMEOUT, fail, free_port};
 use crate::{BenchError, disk};
 
-pub struct Bridged {
-    sites: Vec<Site>,
-    is_linked: bool,
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// All probes have arrived once none has come for this long.
+const QUIET_TIME: Duration = Duration::from_secs(1);
+
+/// Samples are written at the near site, and read at the far one.
+pub struct BridgedSites {
+    far: Site,
+    near: Site,
+    /// Otherwise a link lies between them, which begins closed.
+    is_direct: bool,
 }
 
 struct Site {
@@ -24,64 +32,63 @@ struct Site {
 }
 
 /// A topic that is written at one site and read at the other.
-pub struct Topic {
+pub struct BridgedTopic {
     writer: RawWriter,
     reader: RawReader,
 }
 
-impl Bridged {
-    /// Joined directly, or by a link.
+impl BridgedSites {
+    /// Starts both sites, and joins them directly or by a link.
     pub fn start(
         program: &Path,
         scratch: &Path,
         options: &[&str],
         link: Option<&Link>,
     ) -> Result<Self, BenchError> {
-        let (fail, port) = (BenchError::of(BENCH), free_port()?);
+        let port = free_port()?;
         let (from, to) = link.map_or((port, port), |link| (link.from, link.to));
-        let mut sites = Vec::new();
-        for (name, side, port) in [("far", "--listen", to), ("near", "--connect", from)] {
-            let dir = disk::temp_dir(scratch);
-            let (dir, domain) = (dir.map_err(|error| fail(&error))?, free_domain());
-            let bus = Participant::builder().domain(domain).name("bench").loopback_only().build();
-            let bus = bus.map_err(|error| fail(&error))?;
-            let mut command = Command::new(program);
-            command.args([
-                "bridge",
-                "--json",
-                "--site",
-                name,
-                side,
-                &format!("tcp/127.0.0.1:{port}"),
-            ]);
-            command.args(["--domain", &domain.to_string(), "--interface", "lo"]).args(options);
-            let bridge = command
-                .current_dir(&dir)
-                .stdout(Stdio::null())
-                .spawn()
-                .map_err(|error| fail(&error))?;
-            sites.push(Site { bus, bridge, _dir: dir });
-        }
-        Ok(Self { sites, is_linked: link.is_none() })
+        Ok(Self {
+            far: Site::start(program, scratch, "far", "--listen", to, options)?,
+            near: Site::start(program, scratch, "near", "--connect", from, options)?,
+            is_direct: link.is_none(),
+        })
     }
 
-    pub fn topic(&self, name: &str) -> Result<Topic, BenchError> {
-        let (fail, raw, qos) =
-            (BenchError::of(BENCH), RawTopic::new(name, "Bytes", false), Qos::reliable());
-        let reader = self.sites[0].bus.raw_reader(&raw, &qos).map_err(|error| fail(&error))?;
-        let writer = self.sites[1].bus.raw_writer(&raw, &qos).map_err(|error| fail(&error))?;
-        writer.wait_for_readers(1, TIMEOUT).map_err(|error| fail(&error))?;
-        let (topic, begun) = (Topic { writer, reader }, Instant::now());
-        // Wait until samples cross, and then until all of these probes have.
-        while self.is_linked && topic.arrived().is_empty() {
-            if begun.elapsed() > TIMEOUT {
-                return Err(fail(&"no sample crosses"));
-            }
-            topic.send(&[0, 1, 0, 0])?;
-            std::thread::sleep(std::time::Duration::from_millis(500));
+    pub fn topic(&self, name: &str) -> Result<BridgedTopic, BenchError> {
+        let raw = RawTopic::new(name, "Bytes", false);
+        let qos = Qos::reliable();
+        let reader = self.far.bus.raw_reader(&raw, &qos).map_err(fail)?;
+        let writer = self.near.bus.raw_writer(&raw, &qos).map_err(fail)?;
+        writer.wait_for_readers(1, TIMEOUT).map_err(fail)?;
+
+        let topic = BridgedTopic { writer, reader };
+        if self.is_direct {
+            topic.await_crossing()?;
         }
-        while self.is_linked && matches!(topic.reader.recv_timeout(TIMEOUT / 60), Ok(Some(_))) {}
         Ok(topic)
+    }
+}
+
+impl Site {
+    fn start(
+        program: &Path,
+        scratch: &Path,
+        name: &str,
+        endpoint_flag: &str,
+        port: u16,
+        options: &[&str],
+    ) -> Result<Self, BenchError> {
+        let dir = disk::temp_dir(scratch).map_err(fail)?;
+        let domain = free_domain();
+        let builder = Participant::builder().domain(domain).name("bench").loopback_only();
+        let bus = builder.build().map_err(fail)?;
+
+        let mut command = Command::new(program);
+        command.args(["bridge", "--json", "--site", name]);
+        command.args([endpoint_flag, &format!("tcp/127.0.0.1:{port}")]);
+        command.args(["--domain", &domain.to_string(), "--interface", "lo"]).args(options);
+        let bridge = command.current_dir(&dir).stdout(Stdio::null()).spawn().map_err(fail)?;
+        Ok(Self { bus, bridge, _dir: dir })
     }
 }
 
@@ -93,16 +100,30 @@ impl Drop for Site {
     }
 }
 
-impl Topic {
-    /// The latency of each sample that has arrived, in ns.
-    pub fn arrived(&self) -> Vec<i64> {
+impl BridgedTopic {
+    /// Sends probes until one crosses, and then discards those that are still on their way.
+    fn await_crossing(&self) -> Result<(), BenchError> {
+        let begun = Instant::now();
+        while self.take_latencies().is_empty() {
+            if begun.elapsed() > TIMEOUT {
+                return Err(fail("no sample crosses"));
+            }
+            self.send(&CDR_HEADER)?;
+            std::thread::sleep(PROBE_INTERVAL);
+        }
+        while let Ok(Some(_)) = self.reader.recv_timeout(QUIET_TIME) {}
+        Ok(())
+    }
+
+    /// Takes the samples that have arrived, and returns the latency of each in ns.
+    pub fn take_latencies(&self) -> Vec<i64> {
         let mut samples = Vec::new();
         self.reader.take_into(&mut samples, usize::MAX);
         samples.iter().map(|sample| now_ns() - sample.info.source_time).collect()
     }
 }
 
-impl Way for Topic {
+impl SiteTransport for BridgedTopic {
     fn send(&self, payload: &[u8]) -> Result<(), BenchError> {
         let begun = Instant::now();
         loop {
@@ -110,14 +131,13 @@ impl Way for Topic {
                 Err(WriteError::Timeout { .. }) if begun.elapsed() < TIMEOUT => {
                     self.writer.take_back();
                 }
-                written => return written.map_err(|error| BenchError::of(BENCH)(&error)),
+                written => return written.map_err(fail),
             }
         }
     }
 
     fn receive(&self) -> Result<(), BenchError> {
-        let fail = BenchError::of(BENCH);
-        let sample = self.reader.recv_timeout(TIMEOUT).map_err(|error| fail(&error))?;
-        sample.map(drop).ok_or_else(|| fail(&"a sample has not crossed"))
+        let sample = self.reader.recv_timeout(TIMEOUT).map_err(fail)?;
+        sample.map(drop).ok_or_else(|| fail("a sample has not crossed"))
     }
 }

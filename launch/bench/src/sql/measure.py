@@ -117,31 +117,49 @@ def wait_for(server: "subprocess.Popen[bytes]", ask: Ask, log: Path) -> None:
     sys.exit(f"tidewire serve has exited: {log.read_text()}")
 
 
+def require_same_result(name: str, ours: pa.Table, reference: pa.Table) -> None:
+    found = fingerprint(ours)
+    wanted = fingerprint(reference)
+    # DuckDB has microseconds here, so an as-of join or a frame may take a neighbouring row.
+    depends_on_nanoseconds = "{asof}" in QUERIES[name] or "{range" in QUERIES[name]
+    tolerance = 1e-2 if depends_on_nanoseconds else 1e-9
+    if len(found) != len(wanted) or not np.allclose(found, wanted, rtol=1e-6, atol=tolerance):
+        sys.exit(f"{name}: the row count and column sums are {found}, and DuckDB's {wanted}")
+
+
+def time_statement(name: str, engines: dict[str, Ask], runs: int) -> dict[str, list[float]]:
+    """Returns the milliseconds of each engine's runs. A first run fills the caches, and does not count."""
+    text = QUERIES[name]
+    ms: dict[str, list[float]] = {engine: [] for engine in engines}
+    results = {}
+    for _ in range(runs + 1):
+        for engine, ask in engines.items():
+            start = time.perf_counter()
+            results[engine] = ask(spell(text, DIALECTS[engine]))
+            ms[engine].append((time.perf_counter() - start) * 1e3)
+    require_same_result(name, results["tidewire"], results["duckdb"])
+    return {engine: times[1:] for engine, times in ms.items()}
+
+
+def mean_of_each_run(by_statement: list[list[float]]) -> list[float]:
+    return [statistics.geometric_mean(run) for run in zip(*by_statement, strict=True)]
+
+
 def race(engines: dict[str, Ask], only: str, runs: int) -> None:
-    """The first run of each statement fills the caches, and does not count."""
-    pairs = []
-    for name, text in QUERIES.items():
+    """Reports each statement beside the faster peer, and then the mean over the statements."""
+    ours = []
+    theirs = []
+    for name in QUERIES:
         if only not in name:
             continue
         say(name)
-        ms: dict[str, list[float]] = {engine: [] for engine in engines}
-        results = {}
-        for _ in range(runs + 1):
-            for engine, ask in engines.items():
-                start = time.perf_counter()
-                results[engine] = ask(spell(text, DIALECTS[engine]))
-                ms[engine].append((time.perf_counter() - start) * 1e3)
-        found, wanted = fingerprint(results["tidewire"]), fingerprint(results["duckdb"])
-        # DuckDB has microseconds here, so an as-of join or a frame may take a neighbouring row.
-        if len(found) != len(wanted) or not np.allclose(found, wanted, rtol=1e-6, atol=1e-2 if "{asof}" in text or "{range" in text else 1e-9):
-            sys.exit(f"{name}: the row count and column sums are {found}, and DuckDB's {wanted}")
-        ours = ms.pop("tidewire")[1:]
-        peer = min(ms, key=lambda engine: statistics.median(ms[engine][1:]))
-        report(name, peer, ours, ms[peer][1:])
-        pairs.append((ours, ms[peer][1:]))
-    if len(pairs) > 1:
-        ours, theirs = ([statistics.geometric_mean(run) for run in zip(*side, strict=True)] for side in zip(*pairs, strict=True))
-        report("geometric mean", "mean", ours, theirs)
+        ms = time_statement(name, engines, runs)
+        ours.append(ms.pop("tidewire"))
+        peer = min(ms, key=lambda engine: statistics.median(ms[engine]))
+        theirs.append(ms[peer])
+        report(name, peer, ours[-1], theirs[-1])
+    if len(ours) > 1:
+        report("geometric mean", "mean", mean_of_each_run(ours), mean_of_each_run(theirs))
 
 
 def race_new_processes(program: str, work: Path, only: str, runs: int) -> None:
@@ -167,10 +185,8 @@ def race_new_processes(program: str, work: Path, only: str, runs: int) -> None:
         report(f"{name}, in a new process", "duckdb", ours[1:], theirs[1:])
 
 
-def main(program: str, only: str, rows: int, runs: int, port: int) -> None:
-    if not any(only in name for name in QUERIES):
-        sys.exit(f"no statement has {only!r} in its name: they begin with plant, market, robot, fleet, requests or meters")
-    work, rng = Path(__file__).parent, np.random.default_rng(1)
+def generate_data(work: Path, rows: int) -> None:
+    rng = np.random.default_rng(1)
     say("generating the data")
     loads.plant(work, rows, rng)
     loads.market(work, rows // 2, rng)
@@ -179,6 +195,10 @@ def main(program: str, only: str, rows: int, runs: int, port: int) -> None:
     loads.fleet(work, rows // 5, rng)
     loads.requests(work, rows // 4, rng)
     loads.meters(work, rows // 5, rng)
+
+
+def load_engines(program: str, work: Path, port: int) -> dict[str, Ask]:
+    """Loads the data into each engine, and reports the time and the space that this takes."""
     say("loading")
     start = time.perf_counter()
     load_tidewire(program, work)
@@ -190,6 +210,16 @@ def main(program: str, only: str, rows: int, runs: int, port: int) -> None:
         engines["clickhouse"] = load_clickhouse(work)
     else:
         print("note: ClickHouse is not measured: pip install chdb", file=sys.stderr)
+    return engines
+
+
+def main(program: str, only: str, rows: int, runs: int, port: int) -> None:
+    if not any(only in name for name in QUERIES):
+        sys.exit(f"no statement has {only!r} in its name: they begin with plant, market, robot, fleet, requests or meters")
+    work = Path(__file__).parent
+    generate_data(work, rows)
+    engines = load_engines(program, work, port)
+
     serve = [program, "serve", "-d", str(work / "tidewire"), "--http", f"127.0.0.1:{port}"]
     with open(work / "log", "wb") as log, subprocess.Popen(serve, stdout=log, stderr=log) as server:
         try:

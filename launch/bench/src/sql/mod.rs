@@ -1,9 +1,10 @@
-//! The same SQL on Tidewire, DuckDB and ClickHouse, over the data of a plant, a market, robots, a request log and meters.
+//! The same SQL on Tidewire, DuckDB and ClickHouse, over the data of a plant, a market, robots, a
+//! request log and meters.
 
 use std::ffi::OsStr;
 use std::path::Path;
 
-use crate::script::Script;
+use crate::script::{RunKind, Script};
 use crate::{BenchError, Figure};
 
 const SCRIPT: Script = Script {
@@ -14,16 +15,16 @@ const SCRIPT: Script = Script {
         ("statements.py", include_str!("statements.py")),
     ],
     kinds: &[
-        ("duckdb", "ms", "DuckDB"),
-        ("clickhouse", "ms", "ClickHouse"),
-        ("mean", "ms", "the faster"),
-        ("load", "s", "DuckDB"),
-        ("size", "MB", "DuckDB"),
+        RunKind { name: "duckdb", unit: "ms", peer: "DuckDB" },
+        RunKind { name: "clickhouse", unit: "ms", peer: "ClickHouse" },
+        RunKind { name: "mean", unit: "ms", peer: "the faster" },
+        RunKind { name: "load", unit: "s", peer: "DuckDB" },
+        RunKind { name: "size", unit: "MB", peer: "DuckDB" },
     ],
 };
 
-/// Measures the program `tidewire` on a plant of `rows` rows, with files under `dir`. Each statement whose name contains `only` is
-/// compared with the faster peer.
+/// Measures the program `tidewire` on a plant of `rows` rows, with files under `dir`. Each
+/// statement whose name contains `only` is compared with the faster peer.
 ///
 /// # Errors
 /// The interpreter cannot be run, a package is missing, or a result differs from DuckDB's.

@@ -80,6 +80,7 @@ DIALECTS = {
 
 
 def spell(text: str, words: dict[str, str]) -> str:
+    """Replaces each `{name}` or `{name(argument)}` by a dialect's words, in which `%` stands for the argument."""
     while "{" in text:
         start = text.index("{")
         end = text.index("}", start)

@@ -26,9 +26,8 @@ pub struct Client {
     stream: Option<BufReader<TcpStream>>,
 }
 
-/// The head of a response.
 #[derive(Debug, Default)]
-struct Head {
+struct ResponseHead {
     status: u16,
     length: usize,
     chunked: bool,
@@ -58,7 +57,7 @@ impl Client {
     /// Sends a POST request. It is retried while the server is overloaded.
     ///
     /// # Errors
-    /// As [`Client::get`].
+    /// It fails like [`Client::get`].
     pub fn post(
         &mut self,
         path: &str,
@@ -80,19 +79,20 @@ impl Client {
         path: &str,
         params: &[(&str, impl AsRef<str>)],
         body: &[u8],
-    ) -> io::Result<(Head, Vec<u8>)> {
+    ) -> io::Result<(ResponseHead, Vec<u8>)> {
         let mut head = format!("{method} {path}");
-        for (at, (name, value)) in params.iter().enumerate() {
-            head.push(if at == 0 { '?' } else { '&' });
+        for (index, (name, value)) in params.iter().enumerate() {
+            head.push(if index == 0 { '?' } else { '&' });
             head.push_str(name);
             head.push('=');
-            encode(value.as_ref(), &mut head);
+            percent_encode(value.as_ref(), &mut head);
         }
         head += &format!(
             " HTTP/1.1\r\nhost: {}\r\ncontent-length: {}\r\n\r\n",
             self.server,
             body.len()
         );
+
         if let Some(stream) = self.stream.take() {
             match self.attempt(stream, &head, body) {
                 // The server closed an idle connection. Rows sent twice overwrite each other.
@@ -110,32 +110,35 @@ impl Client {
         mut stream: BufReader<TcpStream>,
         head: &str,
         body: &[u8],
-    ) -> io::Result<(Head, Vec<u8>)> {
+    ) -> io::Result<(ResponseHead, Vec<u8>)> {
         stream.get_mut().write_all(head.as_bytes())?;
         stream.get_mut().write_all(body)?;
-        let head = Head::read(&mut stream)?;
+
+        let head = ResponseHead::read(&mut stream)?;
         let mut response = vec![0; head.length];
         stream.read_exact(&mut response)?;
         if head.chunked {
-            chunks(&mut stream, &mut response)?;
+            read_chunks(&mut stream, &mut response)?;
         }
         self.stream = (!head.closes).then_some(stream);
         Ok((head, response))
     }
 }
 
-impl Head {
+impl ResponseHead {
     fn read(stream: &mut impl BufRead) -> io::Result<Self> {
-        let status = line(stream)?;
+        let status = read_line(stream)?;
         let status = status.split(' ').nth(1).and_then(|status| status.parse().ok());
-        let status = status.ok_or_else(|| wrong("the response is not HTTP"))?;
+        let status = status.ok_or_else(|| invalid_data("the response is not HTTP"))?;
         let mut head = Self { status, ..Self::default() };
         loop {
-            let line = line(stream)?;
+            let line = read_line(stream)?;
             let Some((name, value)) = line.split_once(':') else { return Ok(head) };
             let value = value.trim();
             match name.to_ascii_lowercase().as_str() {
-                "content-length" => head.length = value.parse().map_err(|_| wrong("no length"))?,
+                "content-length" => {
+                    head.length = value.parse().map_err(|_| invalid_data("no length"))?
+                }
                 "transfer-encoding" => head.chunked = value.eq_ignore_ascii_case("chunked"),
                 "connection" => head.closes = value.eq_ignore_ascii_case("close"),
                 "retry-after" => head.retry_after = value.parse().ok(),
@@ -146,13 +149,13 @@ impl Head {
 }
 
 /// Appends a body in chunked transfer encoding.
-fn chunks(stream: &mut impl BufRead, body: &mut Vec<u8>) -> io::Result<()> {
+fn read_chunks(stream: &mut impl BufRead, body: &mut Vec<u8>) -> io::Result<()> {
     loop {
-        let size = line(stream)?;
+        let size = read_line(stream)?;
         let size = usize::from_str_radix(size.split(';').next().unwrap_or_default(), 16);
-        let size = size.map_err(|_| wrong("a chunk has no size"))?;
+        let size = size.map_err(|_| invalid_data("a chunk has no size"))?;
         stream.take(size as u64).read_to_end(body)?;
-        line(stream)?;
+        read_line(stream)?;
         if size == 0 {
             return Ok(());
         }
@@ -160,7 +163,7 @@ fn chunks(stream: &mut impl BufRead, body: &mut Vec<u8>) -> io::Result<()> {
 }
 
 /// A line without its end.
-fn line(stream: &mut impl BufRead) -> io::Result<String> {
+fn read_line(stream: &mut impl BufRead) -> io::Result<String> {
     let mut line = String::new();
     if stream.read_line(&mut line)? == 0 {
         return Err(ErrorKind::UnexpectedEof.into());
@@ -174,12 +177,12 @@ fn is_gone(error: &io::Error) -> bool {
     matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof)
 }
 
-fn wrong(what: &str) -> io::Error {
+fn invalid_data(what: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, what)
 }
 
 /// Appends a percent-encoded string.
-fn encode(text: &str, out: &mut String) {
+fn percent_encode(text: &str, out: &mut String) {
     for byte in text.bytes() {
         match byte {
             b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
@@ -201,7 +204,7 @@ mod tests {
         connections: Vec<Vec<&'static str>>,
     ) -> (SocketAddr, std::thread::JoinHandle<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let at = listener.local_addr().unwrap();
+        let address = listener.local_addr().unwrap();
         let thread = std::thread::spawn(move || {
             let mut received = String::new();
             for responses in connections {
@@ -209,7 +212,7 @@ mod tests {
                 for response in responses {
                     let mut length = 0;
                     loop {
-                        let line = line(&mut stream).unwrap();
+                        let line = read_line(&mut stream).unwrap();
                         received += &format!("{line}\n");
                         if let Some(value) = line.strip_prefix("content-length: ") {
                             length = value.parse().unwrap();
@@ -225,12 +228,12 @@ mod tests {
             }
             received
         });
-        (at, thread)
+        (address, thread)
     }
 
     #[test]
     fn responses_come_whole_over_connections_that_end_at_any_time() {
-        let (at, server) = server(vec![
+        let (address, server) = server(vec![
             vec![
                 "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\nA;x\r\n0123456789\r\n0\r\n\r\n",
                 "HTTP/1.1 204 No Content\r\n\r\n",
@@ -240,7 +243,7 @@ mod tests {
             ],
             vec!["HTTP/1.1 400 Bad\r\ncontent-length: 3\r\n\r\nwhy"],
         ]);
-        let mut client = Client::new(at);
+        let mut client = Client::new(address);
         let query = [("q", "a b='ü'")];
         assert_eq!(client.get("/query", &query).unwrap(), (200, b"abc0123456789".to_vec()));
         assert_eq!(client.get("/ping", &[("", ""); 0]).unwrap(), (204, Vec::new()));

@@ -1,4 +1,4 @@
-//! One quantity of all databases.
+//! Compares one quantity across the databases. Tidewire is set beside the best of the others.
 
 use std::collections::BTreeMap;
 
@@ -28,17 +28,16 @@ pub enum Better {
 }
 
 impl Comparison {
-    /// Compares the runs of each database, Tidewire first. A database without runs did not take part.
+    /// Compares the runs of each database, Tidewire first. A database without runs did not take
+    /// part.
     pub fn of_runs(
         name: String,
         unit: &'static str,
         better: Better,
         runs: &[(Database, Vec<f64>)],
     ) -> Self {
-        let (ours, others) = runs
-            .split_first()
-            .map_or((&[][..], &[][..]), |(ours, others)| (ours.1.as_slice(), others));
-        let others = others.iter().filter(|(_, runs)| !runs.is_empty());
+        let ours: &[f64] = runs.first().map_or(&[], |(_, runs)| runs);
+        let others = runs.iter().skip(1).filter(|(_, runs)| !runs.is_empty());
         let best = others.clone().min_by(|(_, a), (_, b)| {
             let order = median(a).total_cmp(&median(b));
             if better == Better::Less { order } else { order.reverse() }

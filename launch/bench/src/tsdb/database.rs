@@ -50,49 +50,20 @@ impl Database {
         })
     }
 
-    /// Starts it with its defaults, in a folder, on loopback.
+    /// Returns the command that starts it with its defaults, in a folder, on loopback.
     pub fn command(self, programs: &Programs<'_>, dir: &Path, port: u16) -> Command {
-        let at = format!("127.0.0.1:{port}");
-        let folder = dir.display();
-        let words =
-            |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
+        let address = format!("127.0.0.1:{port}");
+        let folder = dir.display().to_string();
         match self {
             Self::Tidewire => {
-                let this = programs.tidewire.display().to_string();
-                let args = ["serve", "-d", &folder.to_string(), "--http", &at, "--json"];
-                (programs.run)(&[vec![this], words(&args)].concat())
+                let tidewire = programs.tidewire.display().to_string();
+                command_of(
+                    programs,
+                    [&tidewire, "serve", "-d", &folder, "--http", &address, "--json"],
+                )
             }
-            Self::VictoriaMetrics => (programs.run)(&words(&[
-                "victoria-metrics",
-                &format!("-httpListenAddr={at}"),
-                &format!("-storageDataPath={folder}"),
-                // The rows are of 2016.
-                "-retentionPeriod=100y",
-                "-search.maxQueryDuration=300s",
-            ])),
-            Self::InfluxDb => {
-                let mut command =
-                    (programs.run)(&words(&["influxd", "run", "-config", "/dev/null"]));
-                for (name, value) in [
-                    ("REPORTING_DISABLED", "true"),
-                    ("BIND_ADDRESS", "127.0.0.1:0"),
-                    ("HTTP_BIND_ADDRESS", &at),
-                    ("META_DIR", &format!("{folder}/meta")),
-                    ("DATA_DIR", &format!("{folder}/data")),
-                    ("DATA_WAL_DIR", &format!("{folder}/wal")),
-                    // Logs and self-monitoring cost time.
-                    ("DATA_QUERY_LOG_ENABLED", "false"),
-                    ("HTTP_LOG_ENABLED", "false"),
-                    ("MONITOR_STORE_ENABLED", "false"),
-                    ("HTTP_MAX_BODY_SIZE", "0"),
-                    // Otherwise it settles after hours.
-                    ("DATA_CACHE_SNAPSHOT_WRITE_COLD_DURATION", "5s"),
-                    ("DATA_COMPACT_FULL_WRITE_COLD_DURATION", "10s"),
-                ] {
-                    command.env(format!("INFLUXDB_{name}"), value);
-                }
-                command
-            }
+            Self::VictoriaMetrics => victoria_metrics(programs, &folder, &address),
+            Self::InfluxDb => influxd(programs, &folder, &address),
         }
     }
 
@@ -127,4 +98,43 @@ impl Database {
             _ => influxql::result(query, body),
         }
     }
+}
+
+fn command_of<const N: usize>(programs: &Programs<'_>, words: [&str; N]) -> Command {
+    (programs.run)(&words.map(str::to_owned))
+}
+
+fn victoria_metrics(programs: &Programs<'_>, folder: &str, address: &str) -> Command {
+    let words = [
+        "victoria-metrics",
+        &format!("-httpListenAddr={address}"),
+        &format!("-storageDataPath={folder}"),
+        // The rows are of 2016.
+        "-retentionPeriod=100y",
+        "-search.maxQueryDuration=300s",
+    ];
+    command_of(programs, words)
+}
+
+fn influxd(programs: &Programs<'_>, folder: &str, address: &str) -> Command {
+    let mut command = command_of(programs, ["influxd", "run", "-config", "/dev/null"]);
+    for (name, value) in [
+        ("REPORTING_DISABLED", "true"),
+        ("BIND_ADDRESS", "127.0.0.1:0"),
+        ("HTTP_BIND_ADDRESS", address),
+        ("META_DIR", &format!("{folder}/meta")),
+        ("DATA_DIR", &format!("{folder}/data")),
+        ("DATA_WAL_DIR", &format!("{folder}/wal")),
+        // Logs and self-monitoring cost time.
+        ("DATA_QUERY_LOG_ENABLED", "false"),
+        ("HTTP_LOG_ENABLED", "false"),
+        ("MONITOR_STORE_ENABLED", "false"),
+        ("HTTP_MAX_BODY_SIZE", "0"),
+        // Otherwise it settles after hours.
+        ("DATA_CACHE_SNAPSHOT_WRITE_COLD_DURATION", "5s"),
+        ("DATA_COMPACT_FULL_WRITE_COLD_DURATION", "10s"),
+    ] {
+        command.env(format!("INFLUXDB_{name}"), value);
+    }
+    command
 }

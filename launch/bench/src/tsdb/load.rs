@@ -1,4 +1,5 @@
-//! The devops load of TSBS in line protocol: hosts that report ten CPU metrics.
+//! The devops load of the Time Series Benchmark Suite (TSBS) in line protocol: hosts that report
+//! ten CPU metrics.
 //!
 //! One measurement, ten tags, ten bounded random walks; all hosts report one timestamp before the
 //! next. The same options make the same bytes.
@@ -24,7 +25,7 @@ pub const FIELDS: [&str; 10] = [
     "usage_guest_nice",
 ];
 
-/// 2016-01-01T00:00:00Z.
+/// The first row is at 2016-01-01T00:00:00Z.
 const START: i64 = 1_451_606_400;
 
 /// Regions and the last letters of their data centres.
@@ -43,13 +44,13 @@ const REGIONS: [(&str, &str); 9] = [
 /// How much is loaded, and of what kind.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Load {
-    /// Series: one for each host.
+    /// Each host is one series.
     pub hosts: usize,
-    /// From the first row to the last one.
+    /// The time from the first row to the last one.
     pub hours: f64,
     /// Seconds between two rows of a host.
     pub step: u32,
-    /// Of the random walks and the tags.
+    /// The seed determines the random walks and the tags.
     pub seed: u64,
     /// Decimals of the values; 0 for integral values.
     pub decimals: u32,
@@ -88,13 +89,15 @@ pub struct Lines {
     rng: StdRng,
     /// Measurement and tags of each host.
     heads: Vec<String>,
+    /// The current value of each field of each host, from 0 to 100.
     walks: Vec<[f64; FIELDS.len()]>,
-    names: [String; FIELDS.len()],
-    /// The text of each value there can be.
-    values: Vec<String>,
+    /// The text in front of each field's value, such as `,usage_idle=`.
+    field_prefixes: [String; FIELDS.len()],
+    /// The text of every possible value, at the index of that value times `scale`.
+    value_texts: Vec<String>,
     scale: f64,
     step: i64,
-    next: usize,
+    next_row: usize,
     rows: usize,
 }
 
@@ -102,22 +105,21 @@ impl Lines {
     fn new(load: &Load) -> Self {
         let mut rng = StdRng::seed_from_u64(load.seed);
         let scale = 10_u32.pow(load.decimals);
-        let kind = if load.integers && load.decimals == 0 { "i" } else { "" };
+        let suffix = if load.integers && load.decimals == 0 { "i" } else { "" };
         let text = |value| {
             let digits = load.decimals as usize;
-            format!("{:.digits$}{kind}", f64::from(value) / f64::from(scale))
+            format!("{:.digits$}{suffix}", f64::from(value) / f64::from(scale))
         };
-        let name = |(at, field)| format!("{}{field}=", if at == 0 { ' ' } else { ',' });
         Self {
             heads: (0..load.hosts).map(|host| format!("cpu,{}", tags(host, &mut rng))).collect(),
             walks: (0..load.hosts)
                 .map(|_| std::array::from_fn(|_| rng.random_range(0.0..100.0)))
                 .collect(),
-            names: std::array::from_fn(|at| name((at, FIELDS[at]))),
-            values: (0..=100 * scale).map(text).collect(),
+            field_prefixes: std::array::from_fn(field_prefix),
+            value_texts: (0..=100 * scale).map(text).collect(),
             scale: f64::from(scale),
             step: i64::from(load.step),
-            next: 0,
+            next_row: 0,
             rows: load.rows(),
             rng,
         }
@@ -125,28 +127,34 @@ impl Lines {
 
     /// How many are still to come.
     pub fn left(&self) -> usize {
-        self.rows - self.next
+        self.rows - self.next_row
     }
 
     /// The next lines, at most `rows`.
     pub fn take(&mut self, rows: usize) -> Vec<u8> {
         let rows = rows.min(self.left());
         let mut out = Vec::with_capacity(rows * 512);
-        for row in self.next..self.next + rows {
-            let (tick, host) = (row / self.heads.len(), row % self.heads.len());
+        for row in self.next_row..self.next_row + rows {
+            let tick = row / self.heads.len();
+            let host = row % self.heads.len();
             out.extend_from_slice(self.heads[host].as_bytes());
-            for (value, name) in self.walks[host].iter_mut().zip(&self.names) {
+            for (value, prefix) in self.walks[host].iter_mut().zip(&self.field_prefixes) {
                 let change: f64 = self.rng.sample(StandardNormal);
                 *value = (*value + change).clamp(0.0, 100.0);
-                out.extend_from_slice(name.as_bytes());
-                out.extend_from_slice(self.values[(*value * self.scale) as usize].as_bytes());
+                out.extend_from_slice(prefix.as_bytes());
+                out.extend_from_slice(self.value_texts[(*value * self.scale) as usize].as_bytes());
             }
             let time = (START + tick as i64 * self.step) * 1_000_000_000;
             out.extend_from_slice(format!(" {time}\n").as_bytes());
         }
-        self.next += rows;
+        self.next_row += rows;
         out
     }
+}
+
+fn field_prefix(field: usize) -> String {
+    let separator = if field == 0 { ' ' } else { ',' };
+    format!("{separator}{}=", FIELDS[field])
 }
 
 fn tags(host: usize, rng: &mut StdRng) -> String {
@@ -156,14 +164,14 @@ fn tags(host: usize, rng: &mut StdRng) -> String {
     let team = one_of(&["SF", "NYC", "LON", "CHI"]);
     let environment = one_of(&["production", "staging", "test"]);
     let (region, centres) = REGIONS[rng.random_range(0..REGIONS.len())];
-    let centre = rng.random_range(0..centres.len());
+    let centre = char::from(centres.as_bytes()[rng.random_range(0..centres.len())]);
+    let rack = rng.random_range(0..100);
+    let service = rng.random_range(0..20);
+    let version = rng.random_range(0..2);
     format!(
-        "hostname=host_{host},region={region},datacenter={region}{},rack={},os={os},arch={arch},\
-         team={team},service={},service_version={},service_environment={environment}",
-        &centres[centre..=centre],
-        rng.random_range(0..100),
-        rng.random_range(0..20),
-        rng.random_range(0..2),
+        "hostname=host_{host},region={region},datacenter={region}{centre},rack={rack},os={os},\
+         arch={arch},team={team},service={service},service_version={version},\
+         service_environment={environment}"
     )
 }
 

@@ -1,32 +1,38 @@
 //! The queries in MetricsQL, and their results: for VictoriaMetrics.
 //!
-//! InfluxQL's windows are `[t, t + step)`. The same rows are those that MetricsQL finds when it looks
-//! back one step from the last millisecond of a window.
+//! InfluxQL's windows are `[t, t + step)`. The same rows are those that MetricsQL finds when it
+//! looks back one step from the last millisecond of a window.
 
 use serde_json::Value;
 
+use super::database::Request;
 use super::load::FIELDS;
 use super::query::{Kind, Query};
 use super::result::QueryResult;
 
-/// A path and its parameters.
-pub fn request(query: &Query) -> (&'static str, Vec<(&'static str, String)>) {
+pub fn request(query: &Query) -> Request {
+    let (path, mut params) = match query.kind {
+        Kind::Last | Kind::Count => instant_query(query),
+        _ => range_query(query),
+    };
+    // This disables the result cache, and the adjustment of times that comes with it.
+    params.insert(0, ("nocache", "1".to_owned()));
+    (path, params)
+}
+
+/// Asks for one value of each series, over the whole time range.
+fn instant_query(query: &Query) -> Request {
+    let selector = series(query.fields, &query.hosts, query.end - query.start);
+    let expression = match query.kind {
+        Kind::Last => format!("last_over_time({selector})"),
+        _ => format!("sum(count_over_time({selector}) keep_metric_names) by (__name__)"),
+    };
+    ("/api/v1/query", vec![("time", last_moment(query.end)), ("query", expression)])
+}
+
+/// Asks for a value in each window.
+fn range_query(query: &Query) -> Request {
     let Query { start, end, step, .. } = *query;
-    let last_moment = |time: i64| format!("{}.999", time - 1);
-    // Disable the result cache, and the adjustment of times that comes with it.
-    let mut params = vec![("nocache", "1".to_owned())];
-    if matches!(query.kind, Kind::Last | Kind::Count) {
-        let all = series(query.fields, &query.hosts, end - start);
-        params.push(("time", last_moment(end)));
-        params.push((
-            "query",
-            match query.kind {
-                Kind::Last => format!("last_over_time({all})"),
-                _ => format!("sum(count_over_time({all}) keep_metric_names) by (__name__)"),
-            },
-        ));
-        return ("/api/v1/query", params);
-    }
     let windows = series(query.fields, &query.hosts, step);
     let expression = match query.kind {
         // Rows lie on the steps, so that looking back one step finds just one.
@@ -42,13 +48,14 @@ pub fn request(query: &Query) -> (&'static str, Vec<(&'static str, String)>) {
         Kind::Latest => (last_moment(start.max(end - 5 * step) + step), last_moment(end)),
         _ => (last_moment(start + step), last_moment(end)),
     };
-    params.extend([
-        ("query", expression),
-        ("start", first),
-        ("end", last),
-        ("step", format!("{step}s")),
-    ]);
+    let params =
+        vec![("query", expression), ("start", first), ("end", last), ("step", format!("{step}s"))];
     ("/api/v1/query_range", params)
+}
+
+/// Returns the last millisecond before a second.
+fn last_moment(second: i64) -> String {
+    format!("{}.999", second - 1)
 }
 
 /// Selects fields of some hosts over a range of `seconds`.
@@ -77,6 +84,8 @@ pub fn result(query: &Query, body: &[u8]) -> Option<QueryResult> {
         // One field alone comes without its name.
         let field = metric["__name__"].as_str().and_then(|name| name.strip_prefix("cpu_"));
         let field = field.unwrap_or(query.fields[0]);
+
+        // A range query returns `values`, and an instant query one `value`.
         let values = series["values"].as_array().map(Vec::as_slice);
         for pair in values.unwrap_or(std::slice::from_ref(&series["value"])) {
             let time = match query.kind {

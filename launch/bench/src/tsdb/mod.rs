@@ -1,4 +1,5 @@
-//! `tidewire serve` beside VictoriaMetrics and InfluxDB, on the devops load of TSBS.
+//! `tidewire serve` beside VictoriaMetrics and InfluxDB, on the devops load of the Time Series
+//! Benchmark Suite (TSBS).
 //!
 //! Each database runs on loopback in a folder of its own, with its defaults. One after the other
 //! ingests the same rows and settles. Then all run the same queries in turn, each in its own
@@ -88,7 +89,8 @@ pub fn run(
     listener: &mut Listener<'_>,
 ) -> Result<Vec<Comparison>, BenchError> {
     let scratch = disk::temp_dir(scratch).map_err(fail)?;
-    let (mut servers, mut written) = (Vec::new(), Vec::new());
+    let mut servers = Vec::new();
+    let mut written = Vec::new();
     for database in Database::ALL {
         if let Some(why) = database.missing() {
             (listener.note)(&why);
@@ -100,10 +102,11 @@ pub fn run(
         written.push((database, write::measure(&mut server, options, listener)?));
         servers.push(server);
     }
-    let mut found = write::comparisons(&written, options);
-    found.retain(|comparison| comparison.figure.name.contains(&options.only));
-    found.extend(read::measure(&mut servers, options, listener)?);
-    Ok(found)
+
+    let mut comparisons = write::comparisons(&written, options);
+    comparisons.retain(|comparison| comparison.figure.name.contains(&options.only));
+    comparisons.extend(read::measure(&mut servers, options, listener)?);
+    Ok(comparisons)
 }
 
 fn fail(what: impl ToString) -> BenchError {

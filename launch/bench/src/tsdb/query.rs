@@ -1,4 +1,5 @@
-//! The fifteen query shapes of TSBS for the devops load, and two more.
+//! The queries of the database benchmark, in no particular language: the fifteen shapes that the
+//! Time Series Benchmark Suite (TSBS) has for its devops load, and two more.
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -25,13 +26,13 @@ pub enum Kind {
 /// A family of queries, which differ in hosts and times.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Shape {
-    /// As TSBS calls it.
+    /// The name is that of TSBS.
     pub name: &'static str,
     kind: Kind,
     fields: usize,
-    /// 0 is all of them.
+    /// A query picks this many hosts at random, or reads all if it is 0.
     hosts: usize,
-    /// 0 is the whole time range.
+    /// A query covers this many hours, or the whole time range if it is 0.
     hours: f64,
     /// Seconds of a window.
     window: i64,
@@ -74,7 +75,7 @@ pub const SHAPES: [Shape; 17] = [
 pub struct Query {
     pub kind: Kind,
     pub fields: &'static [&'static str],
-    /// Empty for all.
+    /// The query reads all hosts if this is empty.
     pub hosts: Vec<String>,
     /// The first time.
     pub start: i64,
@@ -87,25 +88,27 @@ pub struct Query {
 }
 
 impl Shape {
-    /// Its queries, the same for the same load.
+    /// Returns endless queries of this shape, which are the same for the same load.
     pub fn questions(&self, load: &Load) -> impl Iterator<Item = Query> + use<> {
-        let (shape, load) = (*self, load.clone());
-        let name = self
+        let shape = *self;
+        let load = load.clone();
+        // The name goes into the seed, so that each shape picks other hosts and times.
+        let seed = self
             .name
             .bytes()
             .fold(load.seed, |sum, byte| sum.wrapping_mul(31).wrapping_add(u64::from(byte)));
-        let mut rng = StdRng::seed_from_u64(name);
+        let mut rng = StdRng::seed_from_u64(seed);
         std::iter::repeat_with(move || shape.query(&load, &mut rng))
     }
 
-    fn query(&self, load: &Load, rng: &mut StdRng) -> Query {
+    /// Returns the start and the end of a query.
+    fn pick_times(&self, load: &Load, step: i64, rng: &mut StdRng) -> (i64, i64) {
         let times = load.times();
-        let step = if self.window == 0 { i64::from(load.step) } else { self.window };
         let whole = times.end - times.start;
         let length = ((self.hours * 3600.0) as i64).min(whole) / step * step;
-        let (start, end) = match self.kind {
+        match self.kind {
             Kind::Latest => {
-                // At least an hour after the beginning, if there is one.
+                // The end is at least an hour after the beginning, if the load is that long.
                 let first = (whole.min(3600) / step).max(1);
                 let last = (whole / step).max(first);
                 (times.start, times.start + rng.random_range(first..=last) * step)
@@ -118,10 +121,15 @@ impl Shape {
                 let start = times.start + rng.random_range(0..=steps) * step;
                 (start, start + length)
             }
-        };
+        }
+    }
+
+    fn query(&self, load: &Load, rng: &mut StdRng) -> Query {
+        let step = if self.window == 0 { i64::from(load.step) } else { self.window };
+        let (start, end) = self.pick_times(load, step, rng);
         let hosts = match self.hosts {
             0 => Vec::new(),
-            some => rand::seq::index::sample(rng, load.hosts, some.min(load.hosts)).into_vec(),
+            count => rand::seq::index::sample(rng, load.hosts, count.min(load.hosts)).into_vec(),
         };
         Query {
             kind: self.kind,
@@ -130,7 +138,7 @@ impl Shape {
             start,
             end,
             step,
-            bounded: start > times.start,
+            bounded: start > load.times().start,
         }
     }
 }

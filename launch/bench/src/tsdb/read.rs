@@ -4,7 +4,7 @@ use super::comparison::{Better, Comparison};
 use super::database::Database;
 use super::query::{Kind, Query, SHAPES, Shape};
 use super::result::QueryResult;
-use super::server::Server;
+use super::server::{Server, excerpt};
 use super::{Listener, Options, fail, interrupted};
 use crate::BenchError;
 
@@ -21,10 +21,10 @@ pub fn measure(
         return Ok(Vec::new());
     }
     let shapes = SHAPES.iter().filter(|shape| shape.name.contains(&options.only));
-    shapes.map(|shape| of_shape(shape, servers, options, listener)).collect()
+    shapes.map(|shape| measure_shape(shape, servers, options, listener)).collect()
 }
 
-fn of_shape(
+fn measure_shape(
     shape: &Shape,
     servers: &mut [Server],
     options: &Options,
@@ -39,32 +39,32 @@ fn of_shape(
         // A different database goes first each time.
         for turn in 0..servers.len() {
             interrupted(listener.stop)?;
-            let at = (round + turn) % servers.len();
-            let database = servers[at].database;
-            let (took, body) = servers[at].query(&database.request(&query))?;
-            runs[at].1.push(took);
+            let index = (round + turn) % servers.len();
+            let (database, times) = &mut runs[index];
+            let response = servers[index].query(&database.request(&query))?;
+            times.push(response.ms);
             if round < COMPARED_RESULTS {
-                let wrong = || {
-                    let words = String::from_utf8_lossy(&body[..body.len().min(300)]).into_owned();
-                    fail(format!("{} answers {}: {words}", database.name(), shape.name))
-                };
-                results[at] = database.result(&query, &body).ok_or_else(wrong)?;
+                results[index] = database.result(&query, &response.body).ok_or_else(|| {
+                    let body = excerpt(&response.body);
+                    fail(format!("{} answers {}: {body}", database.name(), shape.name))
+                })?;
             }
         }
-        if round < COMPARED_RESULTS {
-            difference = difference.or_else(|| compare(&query, servers, results, options));
+        if round < COMPARED_RESULTS && difference.is_none() {
+            difference = first_difference(&query, servers, results, options);
         }
     }
+
     if let Some(what) = &difference {
         (listener.note)(&format!("{}: the results differ: {what}", shape.name));
     }
-    let mut found = Comparison::of_runs(shape.name.to_owned(), "ms", Better::Less, &runs);
-    found.agree = Some(difference.is_none());
-    Ok(found)
+    let mut comparison = Comparison::of_runs(shape.name.to_owned(), "ms", Better::Less, &runs);
+    comparison.agree = Some(difference.is_none());
+    Ok(comparison)
 }
 
 /// Where results differ from the first one, or that one from what was written.
-fn compare(
+fn first_difference(
     query: &Query,
     servers: &[Server],
     mut results: Vec<QueryResult>,
@@ -73,14 +73,15 @@ fn compare(
     let (ours, others) = results.split_first_mut()?;
     if query.kind == Kind::Count {
         let mut written = QueryResult::default();
-        query.fields.iter().for_each(|f| written.push("", 0, f, options.load.rows() as f64));
+        for field in query.fields {
+            written.push("", 0, field, options.load.rows() as f64);
+        }
         if let Some(what) = ours.differs(&mut written) {
             return Some(format!("{} finds and was given: {what}", servers[0].database.name()));
         }
     }
     servers[1..].iter().zip(others).find_map(|(server, theirs)| {
         let what = ours.differs(theirs)?;
-        let names = [&servers[0], server].map(|server| server.database.name());
-        Some(format!("{} and {}: {what}", names[0], names[1]))
+        Some(format!("{} and {}: {what}", servers[0].database.name(), server.database.name()))
     })
 }

@@ -1,8 +1,16 @@
 //! Query results in a form that can be compared across query languages.
 
-/// The values, each keyed by host, time and field.
+use std::fmt;
+
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct QueryResult(Vec<(String, f64)>);
+pub struct QueryResult(Vec<KeyedValue>);
+
+#[derive(Clone, Debug, PartialEq)]
+struct KeyedValue {
+    /// The key names the field, the host and the time.
+    key: String,
+    value: f64,
+}
 
 /// Relative tolerance: sums of floats depend on their order.
 const TOLERANCE: f64 = 1e-9;
@@ -10,7 +18,7 @@ const TOLERANCE: f64 = 1e-9;
 impl QueryResult {
     /// Adds a value. Host and time are empty and 0 where a query has none.
     pub fn push(&mut self, host: &str, time: i64, field: &str, value: f64) {
-        self.0.push((format!("{field} of {host:?} at {time}"), value));
+        self.0.push(KeyedValue { key: format!("{field} of {host:?} at {time}"), value });
     }
 
     pub fn len(&self) -> usize {
@@ -19,20 +27,28 @@ impl QueryResult {
 
     /// Where it differs from another one, whatever order both are in; `None` if it does not.
     pub fn differs(&mut self, other: &mut Self) -> Option<String> {
-        let by_name = |a: &(String, f64), b: &(String, f64)| a.0.cmp(&b.0);
-        self.0.sort_unstable_by(by_name);
-        other.0.sort_unstable_by(by_name);
-        let same = |(a, b): &(&(String, f64), &(String, f64))| {
-            a.0 == b.0 && (a.1 - b.1).abs() <= TOLERANCE * a.1.abs().max(b.1.abs()).max(1.0)
-        };
-        let describe = |(name, value): &(String, f64)| format!("{name} is {value}");
-        match self.0.iter().zip(&other.0).find(|pair| !same(pair)) {
-            Some((a, b)) => Some(format!("{}, and {}", describe(a), describe(b))),
+        self.0.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        other.0.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        match self.0.iter().zip(&other.0).find(|(ours, theirs)| !ours.matches(theirs)) {
+            Some((ours, theirs)) => Some(format!("{ours}, and {theirs}")),
             None if self.len() != other.len() => {
                 Some(format!("{} values, and {}", self.len(), other.len()))
             }
             None => None,
         }
+    }
+}
+
+impl KeyedValue {
+    fn matches(&self, other: &Self) -> bool {
+        let magnitude = self.value.abs().max(other.value.abs()).max(1.0);
+        self.key == other.key && (self.value - other.value).abs() <= TOLERANCE * magnitude
+    }
+}
+
+impl fmt::Display for KeyedValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} is {}", self.key, self.value)
     }
 }
 

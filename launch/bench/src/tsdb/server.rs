@@ -19,6 +19,16 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long one may take until its files stop changing.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3600);
 
+// An error quotes the end of a log, or the beginning of a response.
+const QUOTED_LOG_BYTES: usize = 2000;
+const QUOTED_RESPONSE_BYTES: usize = 300;
+
+pub struct TimedResponse {
+    /// The time until the last byte.
+    pub ms: f64,
+    pub body: Vec<u8>,
+}
+
 /// A database that runs. It is killed when dropped.
 pub struct Server {
     pub database: Database,
@@ -40,7 +50,8 @@ impl Server {
         Self::start_with(database, database.name(), &[], programs, scratch, clients, stop)
     }
 
-    /// The same with a folder's name and more options. It is ready once it accepts a write.
+    /// Starts a database in the folder `name`, with more options. It is ready once it accepts a
+    /// write.
     pub fn start_with(
         database: Database,
         name: &str,
@@ -55,39 +66,46 @@ impl Server {
         let port = crate::port::free_port().map_err(fail)?;
         std::fs::create_dir_all(&dir).map_err(fail)?;
         let file = File::create(&log).map_err(fail)?;
+
         let mut command = database.command(programs, &dir, port);
         command.args(options);
         command.stdin(Stdio::null()).stdout(file.try_clone().map_err(fail)?).stderr(file);
         let process = command.spawn().map_err(fail)?;
+
         let address = ([127, 0, 0, 1], port).into();
         let clients = (0..clients).map(|_| Client::new(address)).collect();
         let mut server = Self { database, process, address, dir, clients };
-        let deadline = Instant::now() + START_TIMEOUT;
-        while !server.is_ready() {
-            interrupted(stop)?;
-            let ended = server.process.try_wait().map_err(fail)?.is_some();
-            if ended || Instant::now() > deadline {
-                let words = std::fs::read(&log).unwrap_or_default();
-                let words = String::from_utf8_lossy(&words[words.len().saturating_sub(2000)..]);
-                let name = database.name();
-                return Err(fail(format!("{name} does not start; its output: {}", words.trim())));
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        server.await_ready(&log, stop)?;
         Ok(server)
     }
 
-    fn is_ready(&mut self) -> bool {
-        let database = self.database;
-        let greeted = self.get(database.health_path(), &[]).is_ok();
-        greeted
-            && database.preparation().is_none_or(|(path, params)| {
-                let result = self.clients[0].post(path, &params, b"").map_err(fail);
-                result.and_then(|result| body_of(database, path, result)).is_ok()
-            })
+    fn await_ready(&mut self, log: &Path, stop: &AtomicBool) -> Result<(), BenchError> {
+        let deadline = Instant::now() + START_TIMEOUT;
+        while self.prepare_for_writes().is_err() {
+            interrupted(stop)?;
+            let has_ended = self.process.try_wait().map_err(fail)?.is_some();
+            if has_ended || Instant::now() > deadline {
+                let log = std::fs::read(log).unwrap_or_default();
+                let tail =
+                    String::from_utf8_lossy(&log[log.len().saturating_sub(QUOTED_LOG_BYTES)..]);
+                let name = self.database.name();
+                return Err(fail(format!("{name} does not start; its output: {}", tail.trim())));
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        Ok(())
     }
 
-    /// Its pid.
+    fn prepare_for_writes(&mut self) -> Result<(), BenchError> {
+        self.get(self.database.health_path(), &[])?;
+        if let Some((path, params)) = self.database.preparation() {
+            let response = self.clients[0].post(path, &params, b"").map_err(fail)?;
+            body_of(self.database, path, response)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the id of the process.
     pub fn process(&self) -> u32 {
         self.process.id()
     }
@@ -96,10 +114,12 @@ impl Server {
         self.address
     }
 
-    /// Suspends or resumes the process.
-    pub fn pause(&self, stopped: bool) -> Result<(), BenchError> {
-        let signal = if stopped { Signal::STOP } else { Signal::CONT };
-        kill_process(Pid::from_child(&self.process), signal).map_err(fail)
+    pub fn suspend(&self) -> Result<(), BenchError> {
+        kill_process(Pid::from_child(&self.process), Signal::STOP).map_err(fail)
+    }
+
+    pub fn resume(&self) -> Result<(), BenchError> {
+        kill_process(Pid::from_child(&self.process), Signal::CONT).map_err(fail)
     }
 
     /// Writes batches of lines over all connections; returns once the last one is acknowledged.
@@ -107,7 +127,7 @@ impl Server {
         self.post("/write", self.database.writes_to(), batches)
     }
 
-    /// The same with any format.
+    /// Posts batches of any format. Each connection takes the next one as soon as it is free.
     pub fn post(
         &mut self,
         path: &str,
@@ -118,29 +138,28 @@ impl Server {
         let database = self.database;
         let work = |client: &mut Client| {
             while let Some(batch) = batches.get(next.fetch_add(1, Ordering::Relaxed)) {
-                let result = client.post(path, params, batch).map_err(fail)?;
-                body_of(database, path, result)?;
+                let response = client.post(path, params, batch).map_err(fail)?;
+                body_of(database, path, response)?;
             }
             Ok(())
         };
         std::thread::scope(|scope| {
             let threads: Vec<_> =
                 self.clients.iter_mut().map(|client| scope.spawn(|| work(client))).collect();
-            let mut ends = threads.into_iter().map(|thread| thread.join());
-            ends.try_for_each(|end| end.map_err(|_| fail("a client panicked"))?)
+            let mut results = threads.into_iter().map(|thread| thread.join());
+            results.try_for_each(|result| result.map_err(|_| fail("a client panicked"))?)
         })
     }
 
-    /// Runs a query; returns the milliseconds until the last byte, and the response body.
-    pub fn query(&mut self, (path, params): &Request) -> Result<(f64, Vec<u8>), BenchError> {
+    pub fn query(&mut self, (path, params): &Request) -> Result<TimedResponse, BenchError> {
         let start = Instant::now();
         let body = self.get(path, params)?;
-        Ok((start.elapsed().as_secs_f64() * 1e3, body))
+        Ok(TimedResponse { ms: start.elapsed().as_secs_f64() * 1e3, body })
     }
 
     fn get(&mut self, path: &str, params: &[(&str, String)]) -> Result<Vec<u8>, BenchError> {
-        let result = self.clients[0].get(path, params).map_err(fail)?;
-        body_of(self.database, path, result)
+        let response = self.clients[0].get(path, params).map_err(fail)?;
+        body_of(self.database, path, response)
     }
 
     /// Returns once compaction has ended: no file has appeared, vanished or grown for `rest`.
@@ -150,15 +169,19 @@ impl Server {
             // It responds at once and merges in the background.
             self.get("/internal/force_merge", &[])?;
         }
-        let (begun, mut since, mut last) = (Instant::now(), Instant::now(), Vec::new());
-        while since.elapsed() < rest {
+
+        let begun = Instant::now();
+        let mut last_change = begun;
+        let mut last_files = Vec::new();
+        while last_change.elapsed() < rest {
             interrupted(stop)?;
             if begun.elapsed() > SETTLE_TIMEOUT {
                 return Err(fail(format!("{} does not settle", self.database.name())));
             }
-            let now = disk::files(&self.dir);
-            if now != last {
-                (since, last) = (Instant::now(), now);
+            let files = disk::files(&self.dir);
+            if files != last_files {
+                last_change = Instant::now();
+                last_files = files;
             }
             std::thread::sleep(Duration::from_millis(200));
         }
@@ -173,14 +196,13 @@ impl Server {
         usage::cpu_seconds(self.process()).map_err(fail)
     }
 
-    /// Its current and peak memory in MiB.
-    pub fn memory(&self) -> Result<[f64; 2], BenchError> {
+    pub fn memory(&self) -> Result<usage::ResidentMemory, BenchError> {
         usage::memory(self.process()).map_err(fail)
     }
 }
 
 impl Drop for Server {
-    /// Kills it and deletes its folder: nothing needs a clean shutdown.
+    /// Its data is thrown away, so it does not need a clean shutdown.
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -196,6 +218,10 @@ fn body_of(
     if (200..300).contains(&status) {
         return Ok(body);
     }
-    let words = String::from_utf8_lossy(&body[..body.len().min(300)]).into_owned();
-    Err(fail(format!("{} answers {path} with {status}: {words}", database.name())))
+    Err(fail(format!("{} answers {path} with {status}: {}", database.name(), excerpt(&body))))
+}
+
+/// Returns as much of a response as an error quotes.
+pub fn excerpt(body: &[u8]) -> String {
+    String::from_utf8_lossy(&body[..body.len().min(QUOTED_RESPONSE_BYTES)]).into_owned()
 }

@@ -7,6 +7,7 @@ use super::database::Database;
 use super::load::{FIELDS, Lines};
 use super::server::Server;
 use super::{Listener, Options, interrupted};
+use crate::usage::ResidentMemory;
 use crate::{BenchError, median};
 
 /// The minimum number of runs for each batch size.
@@ -16,14 +17,22 @@ const MIN_RUNS: usize = 5;
 const MAX_ROWS_PER_RUN: usize = 200_000;
 
 /// The cost of writing.
-pub struct Written {
+pub struct WriteCost {
     /// Rows a second of each run, by size of a write.
     rates: Vec<Vec<f64>>,
     /// CPU seconds from the start until it had settled.
     cpu_seconds: f64,
     disk_bytes: u64,
-    /// In MiB: once it had settled, and at its peak.
-    memory: [f64; 2],
+    /// The memory once it had settled.
+    memory: ResidentMemory,
+}
+
+impl WriteCost {
+    /// Returns the runs of the batch size with the highest median.
+    fn best_rates(&self) -> Vec<f64> {
+        let measured = self.rates.iter().filter(|runs| !runs.is_empty());
+        measured.max_by(|a, b| median(a).total_cmp(&median(b))).cloned().unwrap_or_default()
+    }
 }
 
 /// Writes the whole load and waits until the database has settled.
@@ -31,28 +40,31 @@ pub fn measure(
     server: &mut Server,
     options: &Options,
     listener: &mut Listener<'_>,
-) -> Result<Written, BenchError> {
-    let (name, rows) = (server.database.name(), options.load.rows());
-    let run = rows_of_a_run(rows, options);
+) -> Result<WriteCost, BenchError> {
+    let name = server.database.name();
+    let rows = options.load.rows();
+    let rows_per_run = rows_of_a_run(rows, options);
     let mut lines = options.load.lines();
     let mut rates = vec![Vec::new(); options.batches.len()];
-    for size in (0..options.batches.len()).cycle() {
+    for size_index in (0..options.batches.len()).cycle() {
         if lines.left() == 0 {
             break;
         }
         interrupted(listener.stop)?;
-        let begun = rows - lines.left();
-        (listener.progress)(&format!("{name}: {begun} of {rows} rows"));
+        let done = rows - lines.left();
+        (listener.progress)(&format!("{name}: {done} of {rows} rows"));
+
         // Generate first, so that it does not count as the database's time.
-        let batches = cut(&mut lines, run, options.batches[size], options.clients);
-        let count = rows - lines.left() - begun;
+        let batches = cut(&mut lines, rows_per_run, options.batches[size_index], options.clients);
+        let count = rows - lines.left() - done;
         let start = Instant::now();
         server.write(&batches)?;
-        rates[size].push(count as f64 / start.elapsed().as_secs_f64());
+        rates[size_index].push(count as f64 / start.elapsed().as_secs_f64());
     }
+
     (listener.progress)(&format!("{name} settles"));
     server.settle(options.rest, listener.stop)?;
-    Ok(Written {
+    Ok(WriteCost {
         rates,
         cpu_seconds: server.cpu_seconds()?,
         disk_bytes: server.disk_bytes(),
@@ -73,49 +85,59 @@ fn rows_of_a_run(rows: usize, options: &Options) -> usize {
 fn cut(lines: &mut Lines, rows: usize, size: usize, clients: usize) -> Vec<Vec<u8>> {
     let rows = rows.min(lines.left());
     let writes = rows.div_ceil(size).next_multiple_of(clients);
-    let end = lines.left() - rows;
-    let batches = (0..writes).rev().map(|after| {
-        let left = lines.left() - end;
-        lines.take(left.div_ceil(after + 1))
-    });
-    batches.filter(|batch| !batch.is_empty()).collect()
-}
-
-/// Name, unit, and how to read it.
-type Quantity<'a> = (&'a str, &'static str, &'a dyn Fn(&Written) -> f64);
-
-/// The databases side by side, Tidewire first.
-pub fn comparisons(written: &[(Database, Written)], options: &Options) -> Vec<Comparison> {
-    let values = (options.load.rows() * FIELDS.len()) as f64;
-    let runs = |of: &dyn Fn(&Written) -> Vec<f64>| -> Vec<(Database, Vec<f64>)> {
-        written.iter().map(|(database, written)| (*database, of(written))).collect()
-    };
-    let mut found = Vec::new();
-    for (at, size) in options.batches.iter().enumerate() {
-        // A small load has too few runs for all sizes.
-        if written.iter().all(|(_, written)| !written.rates[at].is_empty()) {
-            let name = format!("rows written, {size} at a time");
-            let runs = runs(&|written| written.rates[at].clone());
-            found.push(Comparison::of_runs(name, "1/s", Better::More, &runs));
+    let left_after_run = lines.left() - rows;
+    let mut batches = Vec::new();
+    for writes_left in (1..=writes).rev() {
+        let rows_left = lines.left() - left_after_run;
+        if rows_left > 0 {
+            batches.push(lines.take(rows_left.div_ceil(writes_left)));
         }
     }
-    let best = |written: &Written| {
-        let rates = written.rates.iter().filter(|runs| !runs.is_empty());
-        rates.max_by(|a, b| median(a).total_cmp(&median(b))).cloned().unwrap_or_default()
-    };
-    let name = "rows written, each at its best".to_owned();
-    found.push(Comparison::of_runs(name, "1/s", Better::More, &runs(&best)));
-    let quantities: [Quantity<'_>; 4] = [
-        ("processor time for a million values", "s", &|w| w.cpu_seconds / values * 1e6),
-        ("a value on disk", "B", &|w| w.disk_bytes as f64 / values),
-        ("memory when settled", "MiB", &|w| w.memory[0]),
-        ("memory at most", "MiB", &|w| w.memory[1]),
-    ];
-    for (name, unit, of) in quantities {
-        let runs = runs(&|written| vec![of(written)]);
-        found.push(Comparison::of_runs(name.to_owned(), unit, Better::Less, &runs));
+    batches
+}
+
+/// A quantity has a name, a unit, and a way to read it.
+type Quantity<'a> = (&'a str, &'static str, &'a dyn Fn(&WriteCost) -> f64);
+
+/// The databases side by side, Tidewire first.
+pub fn comparisons(written: &[(Database, WriteCost)], options: &Options) -> Vec<Comparison> {
+    let values = (options.load.rows() * FIELDS.len()) as f64;
+    let mut comparisons = Vec::new();
+    for (index, size) in options.batches.iter().enumerate() {
+        // A small load has too few runs for all sizes.
+        if written.iter().all(|(_, written)| !written.rates[index].is_empty()) {
+            let name = format!("rows written, {size} at a time");
+            let runs = runs_of(written, |cost| cost.rates[index].clone());
+            comparisons.push(Comparison::of_runs(name, "1/s", Better::More, &runs));
+        }
     }
-    found
+
+    let name = "rows written, each at its best".to_owned();
+    comparisons.push(Comparison::of_runs(
+        name,
+        "1/s",
+        Better::More,
+        &runs_of(written, WriteCost::best_rates),
+    ));
+
+    let quantities: [Quantity<'_>; 4] = [
+        ("processor time for a million values", "s", &|cost| cost.cpu_seconds / values * 1e6),
+        ("a value on disk", "B", &|cost| cost.disk_bytes as f64 / values),
+        ("memory when settled", "MiB", &|cost| cost.memory.current_mib),
+        ("memory at most", "MiB", &|cost| cost.memory.peak_mib),
+    ];
+    for (name, unit, value) in quantities {
+        let runs = runs_of(written, |cost| vec![value(cost)]);
+        comparisons.push(Comparison::of_runs(name.to_owned(), unit, Better::Less, &runs));
+    }
+    comparisons
+}
+
+fn runs_of(
+    written: &[(Database, WriteCost)],
+    values: impl Fn(&WriteCost) -> Vec<f64>,
+) -> Vec<(Database, Vec<f64>)> {
+    written.iter().map(|(database, cost)| (*database, values(cost))).collect()
 }
 
 #[cfg(test)]

@@ -21,7 +21,8 @@ const WRITING_PARTICIPANTS: usize = 50;
 const TYPE_NAME: &CStr = c"tidewire::bench::KeyedSeq";
 const SAMPLE_BYTES: usize = 64;
 
-/// The pause between two samples of a topic at the slow pace. It is the resolution of the time until all topics flow.
+/// The pause between two samples of a topic at the slow pace. It is the resolution of the time
+/// until all topics flow.
 const SLOW_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long an end that has nothing to do waits before it looks for requests.
@@ -43,7 +44,8 @@ pub fn serve(job: Job) -> Result<(), BenchError> {
 }
 
 fn answer_requests(endpoints: impl Endpoints) -> Result<(), BenchError> {
-    // The process ends without deleting them, since each writer would linger for its acknowledgments.
+    // The process ends without deleting them, since each writer would linger for its
+    // acknowledgments.
     let mut endpoints = ManuallyDrop::new(endpoints);
     let requests = read_requests();
     let mut pace = Pace::Slow;

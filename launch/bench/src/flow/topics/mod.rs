@@ -1,4 +1,5 @@
-//! Many topics from many participants. ddsperf has fixed topic names, so both ends are processes on plain Cyclone DDS.
+//! Many topics from many participants. ddsperf has fixed topic names, so both ends are processes on
+//! plain Cyclone DDS.
 
 #[cfg(feature = "cyclone")]
 mod ends;
@@ -17,13 +18,14 @@ use super::recorder::{self, Recorder};
 use super::rig::Rig;
 use super::route::{BridgeLog, Route};
 use crate::BenchError;
-use protocol::{Arrived, End, Pace, Role};
+use protocol::{Arrived, EndProcess, Pace, Role};
 
 pub use protocol::TOPICS;
 
 pub const NEEDS_CYCLONE: &str = "many topics are not measured, as this program has no Cyclone backend: build it with `--features cyclone`";
 
-/// Missing samples count as lost once nothing has arrived for this long, even if they are only stuck.
+/// Missing samples count as lost once nothing has arrived for this long, even if they are only
+/// stuck.
 const QUIET_TIME: Duration = Duration::from_secs(5);
 
 /// Runs the writers or the readers of the many topics, until standard input is closed.
@@ -52,14 +54,14 @@ pub fn measure(rig: &Rig<'_>, route: Route) -> Result<Run, BenchError> {
 
 fn direct(rig: &Rig<'_>) -> Result<Run, BenchError> {
     let domain = rig.domain()?;
-    let mut readers = End::start(rig, Role::Readers, domain.id())?;
+    let mut readers = EndProcess::start(rig, Role::Readers, domain.id())?;
     let run = send_to_readers(rig, domain.id(), &mut readers, || Ok(()))?;
     Ok(Run { usage: Usage::of(&[readers.id()])?, ..run })
 }
 
 fn bridge(rig: &Rig<'_>, log: BridgeLog) -> Result<Run, BenchError> {
     let mut bridges = Bridges::start(rig, log, protocol::PATTERN)?;
-    let mut readers = End::start(rig, Role::Readers, bridges.reader_domain.id())?;
+    let mut readers = EndProcess::start(rig, Role::Readers, bridges.reader_domain.id())?;
     let writer_domain = bridges.writer_domain.id();
     let run = send_to_readers(rig, writer_domain, &mut readers, || bridges.require_running())?;
     Ok(Run { usage: bridges.stop()?, ..run })
@@ -69,11 +71,11 @@ fn bridge(rig: &Rig<'_>, log: BridgeLog) -> Result<Run, BenchError> {
 fn send_to_readers(
     rig: &Rig<'_>,
     writer_domain: u16,
-    readers: &mut End,
+    readers: &mut EndProcess,
     mut check: impl FnMut() -> Result<(), BenchError>,
 ) -> Result<Run, BenchError> {
     let start_ns = now_ns();
-    let mut writers = End::start(rig, Role::Writers, writer_domain)?;
+    let mut writers = EndProcess::start(rig, Role::Writers, writer_domain)?;
     let before = rig.wait_for("a sample of each topic", || {
         check()?;
         let arrived = readers.arrived()?;
@@ -106,7 +108,7 @@ fn record(rig: &Rig<'_>) -> Result<Run, BenchError> {
     let domain = rig.domain()?;
     let mut recorder = Recorder::start(rig, &domain, protocol::PATTERN, folder.path())?;
     let start_ns = now_ns();
-    let mut writers = End::start(rig, Role::Writers, domain.id())?;
+    let mut writers = EndProcess::start(rig, Role::Writers, domain.id())?;
     recorder.await_topics(rig, TOPICS)?;
 
     let start = recorder.mark()?;

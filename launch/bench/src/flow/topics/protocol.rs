@@ -1,4 +1,5 @@
-//! How the benchmark controls the writers' and the readers' process: one line of JSON for each request and each answer.
+//! How the benchmark controls the writers' and the readers' process: one line of JSON for each
+//! request and each answer.
 
 use std::process::Command;
 
@@ -9,7 +10,7 @@ use crate::BenchError;
 use crate::flow::fail;
 use crate::flow::rig::{CYCLONE_ON_LOOPBACK, Rig};
 use crate::flow::tally::{Faults, Tally};
-use crate::process::Far;
+use crate::process::FarProcess;
 
 pub const TOPICS: usize = 500;
 pub const PATTERN: &str = "flow/*";
@@ -80,15 +81,15 @@ impl Arrived {
 }
 
 /// The process of the writers or of the readers. It ends when this is dropped.
-pub struct End(Far);
+pub struct EndProcess(FarProcess);
 
-impl End {
+impl EndProcess {
     /// Returns once its endpoints exist.
     pub fn start(rig: &Rig<'_>, role: Role, domain: u16) -> Result<Self, BenchError> {
         let job = serde_json::to_string(&Job { role, domain }).map_err(fail)?;
         let mut command = Command::new(rig.programs.tidewire);
         command.args(["bench", "flow", "--far-end", &job]).envs([CYCLONE_ON_LOOPBACK]);
-        let mut end = Self(Far::start(command)?);
+        let mut end = Self(FarProcess::start(command)?);
         end.status::<serde_json::Value>()?;
         Ok(end)
     }
