@@ -11,7 +11,7 @@ use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Change, Participant, RawTopic, Reader, Transports, Writer, now_ns};
 use tidewire_idl::{Encoding, InstanceState, TypeSupport};
 use tidewire_qos::{DataRepresentation, History, Qos, Reliability, ResourceLimits};
-use tidewire_skip::test_command;
+use tidewire_skip::ChildProgram;
 use tidewire_tests::{Child, Peer, SlowLink, TIMEOUT, free_port, participant, tidewire, until};
 use tidewire_types::event::Anomaly;
 
@@ -357,10 +357,9 @@ fn a_late_joiner_on_a_slow_link_gets_the_last_sample_of_every_instance() {
     assert_eq!(bridges[1].stats.missed.load(Ordering::Relaxed), 0);
 }
 
-/// The other side of the next test, when this process was started for it: counts what it reads.
-#[test]
-fn as_the_stopped_reader() {
-    let Ok(domain) = std::env::var("TIDEWIRE_TEST_STOPPED") else { return };
+/// The child process reads numbered samples, and checks that none is missing.
+fn count_samples() {
+    let domain = std::env::var("TIDEWIRE_TEST_STOPPED").unwrap();
     let bus = Participant::builder().domain(domain.parse().unwrap()).build().unwrap();
     let reader = bus.reader::<Anomaly>("held", &Qos::reliable()).unwrap();
     println!("\n{{\"event\": \"ready\"}}");
@@ -376,10 +375,11 @@ fn as_the_stopped_reader() {
 
 #[test]
 fn a_stopped_remote_reader_blocks_only_its_topic_and_loses_nothing() {
+    let program = ChildProgram::new(count_samples);
     const MANY: u32 = 60_000;
     let sites = Sites::new();
     let (_link, bridges) = joined_over(256 << 20, everything(&sites));
-    let mut stopped = test_command("bridge::as_the_stopped_reader");
+    let mut stopped = program.command();
     let stopped =
         Child::spawn(stopped.env("TIDEWIRE_TEST_STOPPED", sites.exchange.domain().to_string()));
     stopped.event("ready", TIMEOUT);

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidewire_client::{Buffer, BufferOptions, Client, ClientOptions};
-use tidewire_skip::test_command;
+use tidewire_skip::ChildProgram;
 use tidewire_tests::{
     Child, CommandOutput, Server, SmallDisk, TIMEOUT, cli, free_address, query, scratch, text,
     tidewire, until,
@@ -32,9 +32,8 @@ fn lines(writer: usize, number: u64) -> String {
 }
 
 /// The child process of the next test: ten threads push lines, and print those that the buffer accepted.
-#[test]
-fn pushes_until_it_is_killed() {
-    let Some(dir) = std::env::var_os("TIDEWIRE_TEST_BUFFER") else { return };
+fn push_until_killed() {
+    let dir = std::env::var_os("TIDEWIRE_TEST_BUFFER").unwrap();
     let http = std::env::var("TIDEWIRE_TEST_SERVER").unwrap();
     let begin: u64 = std::env::var("TIDEWIRE_TEST_BEGIN").unwrap().parse().unwrap();
     let buffer = open(dir.as_ref(), &http);
@@ -54,13 +53,14 @@ fn pushes_until_it_is_killed() {
 
 #[test]
 fn each_line_is_stored_exactly_once_when_client_or_server_is_killed() {
+    let program = ChildProgram::new(push_until_killed);
     let (dir, http) = (scratch(), free_address());
     let (recording, waiting) = (dir.path().join("plant"), dir.path().join("waiting"));
     // The acknowledged lines of each writer, and the number at which the next process starts.
     let (mut pushed, mut begin) = (BTreeMap::<usize, Vec<u64>>::new(), 0);
     let mut running = None;
     for round in 0..6 {
-        let mut client = test_command("client::pushes_until_it_is_killed");
+        let mut client = program.command();
         client
             .env("TIDEWIRE_TEST_BUFFER", &waiting)
             .env("TIDEWIRE_TEST_SERVER", &http)

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tidewire_bus::{Backend, Participant, RawTopic, Transports, testing};
 use tidewire_qos::{History, Qos, Reliability};
-use tidewire_skip::test_command;
+use tidewire_skip::ChildProgram;
 use tidewire_types::bench::{Block64, KeyedSeq};
 use tidewire_types::sensor::Temperature;
 
@@ -169,22 +169,16 @@ fn a_listener_may_write_more_than_a_window_holds() {
 /// Cyclone DDS would make do with a smaller window after each loss.
 #[test]
 fn and_where_packets_are_lost() {
+    let program = ChildProgram::new(answer_on_cyclone);
     // In permille, of those that a process sends.
     const LOSSY: &str = "<CycloneDDS><Domain Id=\"any\"><Internal><Test>\
                          <XmitLossiness>50</XmitLossiness></Test></Internal></Domain></CycloneDDS>";
-    let status = test_command("listen::as_the_process_that_loses_packets")
-        .env("TIDEWIRE_TEST_LOSSY", "")
-        .env("CYCLONEDDS_URI", LOSSY)
-        .stdout(Stdio::null())
-        .status();
+    let status = program.command().env("CYCLONEDDS_URI", LOSSY).stdout(Stdio::null()).status();
     assert!(status.unwrap().success());
 }
 
-#[test]
-fn as_the_process_that_loses_packets() {
-    if std::env::var_os("TIDEWIRE_TEST_LOSSY").is_none() {
-        return;
-    }
+/// The child process is needed because its environment configures Cyclone DDS.
+fn answer_on_cyclone() {
     for way in ways().into_iter().filter(|(_, backend)| *backend == Backend::Cyclone) {
         answers_more_than_a_window_holds(way, 6);
     }

@@ -28,9 +28,8 @@ fn temperature(celsius: f64) -> Temperature {
 
 /// The process that is stopped: writes once, and when it has found that its liveliness was lost, says
 /// so.
-#[test]
-fn as_the_other_process() {
-    let Ok(transports) = std::env::var("TIDEWIRE_TEST_LIVELINESS") else { return };
+fn write_and_report_lost_liveliness() {
+    let transports = std::env::var("TIDEWIRE_TEST_LIVELINESS").unwrap();
     let transports = if transports == "shm" { SHM } else { DDS };
     let domain = std::env::var("TIDEWIRE_TEST_DOMAIN").unwrap().parse().unwrap();
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
@@ -53,9 +52,10 @@ struct Other {
 }
 
 impl Other {
-    fn start(domain: u16, transports: &str) -> Self {
+    fn start(program: &ChildProgram, domain: u16, transports: &str) -> Self {
         let mut process = KillOnDrop::spawn(
-            test_command("liveliness::as_the_other_process")
+            program
+                .command()
                 .env("TIDEWIRE_TEST_LIVELINESS", transports)
                 .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
                 .env(tidewire_bus::BACKEND_VARIABLE, "cyclone")
@@ -91,10 +91,11 @@ fn next_change(reader: &Reader<Temperature>) -> Option<Result<f64, InstanceState
 }
 
 fn a_stopped_process_is_noticed(transports: Transports, name: &str) {
+    let program = ChildProgram::new(write_and_report_lost_liveliness);
     let domain = tidewire_bus::testing::free_domain();
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
     let reader = bus.reader::<Temperature>(TOPIC, &lively()).unwrap();
-    let mut other = Other::start(domain, name);
+    let mut other = Other::start(&program, domain, name);
     other.await_line("written");
     let counts = || {
         let status = reader.liveliness_changed();

@@ -16,10 +16,9 @@ fn parse(transports: &str) -> Transports {
     }
 }
 
-/// The other side: writes when this process was started for it, else does nothing.
-#[test]
-fn as_the_other_process() {
-    let Ok(transports) = std::env::var("TIDEWIRE_TEST_WRITER") else { return };
+/// The child process writes numbered samples, and ends when its reader has left.
+fn write_numbers() {
+    let transports = std::env::var("TIDEWIRE_TEST_WRITER").unwrap();
     let domain = std::env::var("TIDEWIRE_TEST_DOMAIN").unwrap().parse().unwrap();
     let bus = join(domain, "other/process", parse(&transports));
     let writer = bus.writer::<Temperature>("plant/temperature", &everything()).unwrap();
@@ -37,11 +36,13 @@ fn as_the_other_process() {
 }
 
 fn receive(transports: &str) {
+    let program = ChildProgram::new(write_numbers);
     let domain = tidewire_bus::testing::free_domain();
     let bus = join(domain, "reader", parse(transports));
     let reader = bus.reader::<Temperature>("plant/temperature", &everything()).unwrap();
     let mut other = KillOnDrop::spawn(
-        test_command("process::as_the_other_process")
+        program
+            .command()
             .env("TIDEWIRE_TEST_WRITER", transports)
             .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
             .stdout(Stdio::null()),

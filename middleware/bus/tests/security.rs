@@ -94,10 +94,9 @@ mod cyclone {
         builder.profile(profile_of(folder)).build().unwrap()
     }
 
-    /// The other side: writes when this process was started for it, else does nothing.
-    #[test]
-    fn as_the_other_process() {
-        let Some(folder) = std::env::var_os(KEYS) else { return };
+    /// The child process joins with a certificate and writes numbered samples.
+    fn write_secured() {
+        let folder = std::env::var_os(KEYS).unwrap();
         let domain = std::env::var(DOMAIN).unwrap().parse().unwrap();
         let bus = secured(domain, Path::new(&folder), "plant/secured");
         let writer = bus.writer::<Temperature>("plant/temperature", &everything()).unwrap();
@@ -112,6 +111,7 @@ mod cyclone {
 
     #[test]
     fn a_profile_enables_security() {
+        let program = ChildProgram::new(write_secured);
         let keys = Keys::new(&["us", "them"]);
         let domain = testing::free_domain();
         let us = secured(domain, &keys.folder("us"), "plant/us");
@@ -131,7 +131,8 @@ mod cyclone {
             writer.write(&Temperature { point: point.clone(), celsius: -1.0 }).unwrap();
         }
         let _other = KillOnDrop::spawn(
-            test_command("security::cyclone::as_the_other_process")
+            program
+                .command()
                 .env(KEYS, keys.folder("them"))
                 .env(DOMAIN, domain.to_string())
                 .stdout(Stdio::null()),

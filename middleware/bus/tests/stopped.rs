@@ -5,10 +5,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use tidewire_bus::Participant;
 use tidewire_types::sensor::Temperature;
 
-/// The other side: echoes what it reads, when this process was started for it, else does nothing.
-#[test]
-fn as_the_stopped_process() {
-    let Ok(domain) = std::env::var("TIDEWIRE_TEST_STOPPED") else { return };
+/// The child process writes back what it reads.
+fn echo() {
+    let domain = std::env::var("TIDEWIRE_TEST_STOPPED").unwrap();
     let domain = domain.parse().unwrap();
     let bus = Participant::builder().domain(domain).transports(DDS).build().unwrap();
     let reader = bus.reader::<Temperature>("there", &everything()).unwrap();
@@ -25,11 +24,10 @@ fn as_the_stopped_process() {
 /// epoll_wait(2) ends with EINTR then, which RustDDS takes for the end of its event loop.
 #[test]
 fn a_resumed_process_keeps_reading_and_writing() {
+    let program = ChildProgram::new(echo);
     let domain = tidewire_bus::testing::free_domain();
-    let other = KillOnDrop::spawn(
-        test_command("stopped::as_the_stopped_process")
-            .env("TIDEWIRE_TEST_STOPPED", domain.to_string()),
-    );
+    let other =
+        KillOnDrop::spawn(program.command().env("TIDEWIRE_TEST_STOPPED", domain.to_string()));
     let bus = Participant::builder().domain(domain).transports(DDS).build().unwrap();
     let writer = bus.writer::<Temperature>("there", &everything()).unwrap();
     let reader = bus.reader::<Temperature>("back", &everything()).unwrap();
@@ -46,10 +44,9 @@ fn a_resumed_process_keeps_reading_and_writing() {
     }
 }
 
-/// A reader of the topic `there` on both transports, when this process was started for it.
-#[test]
-fn as_the_killed_process() {
-    let Ok(domain) = std::env::var("TIDEWIRE_TEST_KILLED") else { return };
+/// The child process has a reader of the topic `there` on both transports until it is killed.
+fn hold_a_reader() {
+    let domain = std::env::var("TIDEWIRE_TEST_KILLED").unwrap();
     let bus = Participant::builder().domain(domain.parse().unwrap()).build().unwrap();
     let _reader = bus.reader::<Temperature>("there", &everything()).unwrap();
     std::thread::sleep(TIMEOUT * 4);
@@ -59,16 +56,15 @@ fn as_the_killed_process() {
 /// its readers. Processes that shared memory with it detect its death and dispose it.
 #[test]
 fn a_killed_process_is_disposed_for_remote_participants() {
+    let program = ChildProgram::new(hold_a_reader);
     let domain = tidewire_bus::testing::free_domain();
     let make =
         |transports| Participant::builder().domain(domain).transports(transports).build().unwrap();
     let (elsewhere, beside) = (make(DDS), make(BOTH));
     let writer = elsewhere.writer::<Temperature>("there", &everything()).unwrap();
     for round in 0..2 {
-        let other = KillOnDrop::spawn(
-            test_command("stopped::as_the_killed_process")
-                .env("TIDEWIRE_TEST_KILLED", domain.to_string()),
-        );
+        let other =
+            KillOnDrop::spawn(program.command().env("TIDEWIRE_TEST_KILLED", domain.to_string()));
         writer.wait_for_readers(1, TIMEOUT).unwrap();
         // The reader may be found before the one that only stands beside it.
         until(&format!("all three in round {round}"), || elsewhere.participants().len() == 3);

@@ -15,11 +15,9 @@ use tidewire_types::sensor::Temperature;
 
 const USER: u32 = 54_321;
 
-/// The other side: echoes what it reads until it reads a last one, when this process was started for
-/// it, else does nothing.
-#[test]
-fn as_the_other_user() {
-    let Ok(domain) = std::env::var("TIDEWIRE_TEST_ELSE") else { return };
+/// The child process writes back what it reads, up to the first negative value.
+fn echo() {
+    let domain = std::env::var("TIDEWIRE_TEST_ELSE").unwrap();
     let bus = Participant::builder().domain(domain.parse().unwrap()).build().unwrap();
     let shares = std::env::var("TIDEWIRE_TEST_SHARES").unwrap() == "true";
     assert_eq!(bus.transports().shm, shares, "shared memory of its own");
@@ -52,27 +50,27 @@ static ONE: Mutex<()> = Mutex::new(());
 
 /// This binary where other users may run it.
 struct Program {
+    child: ChildProgram,
     path: PathBuf,
     _dir: tempfile::TempDir,
 }
 
 impl Program {
-    fn new() -> Self {
+    fn new(child: ChildProgram) -> Self {
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).unwrap();
         let path = dir.path().join("test");
         let _one = ONE.lock();
         fs::copy(std::env::current_exe().unwrap(), &path).unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o755)).unwrap();
-        Self { path, _dir: dir }
+        Self { child, path, _dir: dir }
     }
 
     /// Starts it through `command`, which it is the last argument of.
     fn start(&self, mut command: Command, domain: u16, shares: bool) -> KillOnDrop {
         let _one = ONE.lock();
-        command
-            .arg(&self.path)
-            .args(["--exact", "users::as_the_other_user", "--nocapture"])
+        self.child
+            .append_to(command.arg(&self.path))
             .env("TIDEWIRE_TEST_ELSE", domain.to_string())
             .env("TIDEWIRE_TEST_SHARES", shares.to_string())
             .current_dir("/")
@@ -134,10 +132,11 @@ fn exchange(bus: &Participant, mut other: KillOnDrop) {
 
 #[test]
 fn another_user_is_matched_over_dds_in_either_order() {
+    let child = ChildProgram::new(echo);
     if !is_root() {
         return;
     }
-    let program = Program::new();
+    let program = Program::new(child);
     let domain = tidewire_bus::testing::free_domain();
     let first = bus(domain);
     exchange(&first, program.start(as_user(), domain, true));
@@ -152,6 +151,7 @@ fn another_user_is_matched_over_dds_in_either_order() {
 
 #[test]
 fn another_user_in_our_directory_continues_without_shared_memory() {
+    let child = ChildProgram::new(echo);
     if !is_root() {
         return;
     }
@@ -160,15 +160,16 @@ fn another_user_in_our_directory_continues_without_shared_memory() {
     let uid = rustix::process::getuid().as_raw();
     let mut command = as_user();
     command.arg(format!("TIDEWIRE_SHM_DIR=/dev/shm/tidewire-{uid}"));
-    exchange(&ours, Program::new().start(command, domain, false));
+    exchange(&ours, Program::new(child).start(command, domain, false));
 }
 
 #[test]
 fn a_container_is_met_over_dds() {
+    let child = ChildProgram::new(echo);
     if !is_root() {
         return;
     }
     let domain = tidewire_bus::testing::free_domain();
     let ours = bus(domain);
-    exchange(&ours, Program::new().start(contained(), domain, true));
+    exchange(&ours, Program::new(child).start(contained(), domain, true));
 }

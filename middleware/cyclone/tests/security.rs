@@ -14,12 +14,8 @@ use bytes::Bytes;
 use other::{Other, spec, sum};
 use tidewire_cyclone::{DdsError, DdsOptions, DdsParticipant, DdsReader, DdsWriter};
 use tidewire_qos::Security;
+use tidewire_skip::ChildProgram;
 use wire::Wire;
-
-#[test]
-fn as_the_other_side() {
-    other::run();
-}
 
 /// A participant with a reader of `to_us` and a writer of `to_them`.
 struct Us {
@@ -79,6 +75,7 @@ fn exchange(us: &Us, other: &mut Other) -> usize {
 }
 
 fn exchange_under(offset: u32, from: &[(&str, &str)]) {
+    let program = ChildProgram::new(other::run);
     let keys = Keys::new(&["us", "them"]);
     for (kind, protection) in from {
         let text = |kind: &str, value: &str| format!("<{kind}>{value}</{kind}>");
@@ -87,7 +84,7 @@ fn exchange_under(offset: u32, from: &[(&str, &str)]) {
     }
     let domain = domain(offset);
     let us = Us::join(domain, Some(keys.of("us")));
-    exchange(&us, &mut Other::start(domain, &keys.folder("them")));
+    exchange(&us, &mut Other::start(&program, domain, &keys.folder("them")));
 }
 
 #[test]
@@ -112,12 +109,13 @@ fn samples_are_exchanged_under_every_protection_kind() {
 
 #[test]
 fn without_a_certificate_nothing_is_exchanged() {
+    let program = ChildProgram::new(other::run);
     let keys = Keys::new(&["us", "them"]);
     let domain = domain(75);
     let stranger = start(domain, None).unwrap();
     let writers = ["to_us", "to_them"].map(|topic| stranger.writer(&spec(topic)).unwrap());
     let us = Us::join(domain, Some(keys.of("us")));
-    let mut other = Other::start(domain, &keys.folder("them"));
+    let mut other = Other::start(&program, domain, &keys.folder("them"));
     // A second unauthenticated participant shows that the first one's samples can be received.
     let witness = start(domain, None).unwrap();
     let heard = Arc::new(Collect::default());
@@ -149,13 +147,14 @@ fn without_a_certificate_nothing_is_exchanged() {
 
 #[test]
 fn a_certificate_of_another_authority_is_rejected() {
+    let program = ChildProgram::new(other::run);
     let (keys, theirs) = (Keys::new(&["us", "them"]), Keys::new(&["intruder"]));
     let domain = domain(76);
-    let mut intruder = Other::start(domain, &theirs.folder("intruder"));
+    let mut intruder = Other::start(&program, domain, &theirs.folder("intruder"));
     intruder.command("write 40");
     intruder.event("written");
     let us = Us::join(domain, Some(keys.of("us")));
-    let mut other = Other::start(domain, &keys.folder("them"));
+    let mut other = Other::start(&program, domain, &keys.folder("them"));
     let exchanged = exchange(&us, &mut other);
     intruder.command("write 44");
     intruder.event("written");
@@ -196,6 +195,7 @@ fn permissions_name_the_topics() {
 
 #[test]
 fn the_wire_reveals_nothing() {
+    let program = ChildProgram::new(other::run);
     let Some(wire) = Wire::tap() else { return };
     // Without security, to know what would be seen.
     let open = domain(78);
@@ -215,7 +215,7 @@ fn the_wire_reveals_nothing() {
     let keys = Keys::new(&["us", "them"]);
     let us = Us::join(domain(79), Some(keys.of("us")));
     let _more = us.bus.writer(&spec("a_topic_under_lock")).unwrap();
-    let mut other = Other::start(domain(79), &keys.folder("them"));
+    let mut other = Other::start(&program, domain(79), &keys.folder("them"));
     us.meets(&mut other);
     let sample = payload([0, 1], b"key.a sample under lock.");
     for _ in 0..5 {
@@ -237,6 +237,7 @@ fn the_wire_reveals_nothing() {
 
 #[test]
 fn expired_permissions_end_the_participant_with_an_error() {
+    let program = ChildProgram::new(other::run);
     let keys = Keys::new(&["us", "them"]);
     let document = std::fs::read_to_string(keys.folder("us/permissions.xml")).unwrap();
     let last = document.split("<not_after>").nth(1).unwrap().split('<').next().unwrap();
@@ -246,7 +247,7 @@ fn expired_permissions_end_the_participant_with_an_error() {
     keys.edit("us/permissions.xml", last, soon.trim());
     let domain = domain(80);
     let us = Us::join(domain, Some(keys.of("us")));
-    let mut other = Other::start(domain, &keys.folder("them"));
+    let mut other = Other::start(&program, domain, &keys.folder("them"));
     us.meets(&mut other);
     us.write(&large(12));
     other.event("got");

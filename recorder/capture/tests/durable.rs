@@ -10,7 +10,7 @@ use tidewire_bus::{Change, InstanceState, Participant, Reader, Transports, testi
 use tidewire_capture::{CaptureOptions, DurableOptions, Recorder};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{Durability, History};
-use tidewire_skip::{KillOnDrop, test_command, until};
+use tidewire_skip::{ChildProgram, KillOnDrop, until};
 use tidewire_types::bench::{Block64, KeyedSeq};
 use tidewire_types::sensor::Temperature;
 
@@ -52,9 +52,16 @@ fn expected<const N: usize>(all: [(usize, &[f64]); N]) -> BTreeMap<String, Vec<f
 struct Other(KillOnDrop);
 
 impl Other {
-    fn start(task: &str, domain: u16, transports: Transports, dir: &Path) -> Self {
+    fn start(
+        program: &ChildProgram,
+        task: &str,
+        domain: u16,
+        transports: Transports,
+        dir: &Path,
+    ) -> Self {
         Self(KillOnDrop::spawn(
-            test_command("durable::as_the_other_process")
+            program
+                .command()
                 .env("TIDEWIRE_TEST_TASK", task)
                 .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
                 .env("TIDEWIRE_TEST_SHM", transports.shm.to_string())
@@ -70,9 +77,9 @@ impl Other {
     }
 }
 
-#[test]
-fn as_the_other_process() {
-    let Ok(task) = std::env::var("TIDEWIRE_TEST_TASK") else { return };
+/// The child process is a durability service or a writer, as its task says, until it is killed.
+fn serve_or_write() {
+    let task = std::env::var("TIDEWIRE_TEST_TASK").unwrap();
     let var = |name: &str| std::env::var(name).unwrap();
     let domain = var("TIDEWIRE_TEST_DOMAIN").parse().unwrap();
     let transports = Transports { shm: var("TIDEWIRE_TEST_SHM") == "true", ..DDS };
@@ -106,11 +113,12 @@ fn left() -> BTreeMap<String, Vec<f64>> {
 }
 
 fn writer_is_killed(transports: Transports) {
+    let program = ChildProgram::new(serve_or_write);
     let domain = testing::free_domain();
     let dir = tempfile::tempdir().unwrap();
     let host = participant(domain, "plant/keeper", transports);
     let recorder = service(&host, dir.path(), Some(2));
-    let mut writer = Other::start("transient", domain, transports, dir.path());
+    let mut writer = Other::start(&program, "transient", domain, transports, dir.path());
     until_stats(&recorder, "ten samples", |stats| stats.recorded() == 10);
     writer.kill();
     let office = participant(domain, "desk", transports);
@@ -155,11 +163,12 @@ fn what_a_killed_writer_left_is_served_over_shared_memory() {
 
 /// Both are killed: PERSISTENT samples are in the recording, TRANSIENT ones were in memory.
 fn service_is_killed(transports: Transports) {
+    let program = ChildProgram::new(serve_or_write);
     let domain = testing::free_domain();
     let dir = tempfile::tempdir().unwrap();
-    let mut killed = Other::start("service", domain, transports, dir.path());
+    let mut killed = Other::start(&program, "service", domain, transports, dir.path());
     let mut writers: Vec<_> = ["transient", "persistent"]
-        .map(|task| Other::start(task, domain, transports, dir.path()))
+        .map(|task| Other::start(&program, task, domain, transports, dir.path()))
         .into();
     until("twenty samples on disk", || {
         let reader = tidewire_store::StoreReader::open(dir.path());

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::support::{Ledger, Mock, Reply, Request, STORED, TEST_TIMEOUT, until};
 use tidewire_client::{Buffer, BufferError, BufferOptions, Client, ClientOptions, WhenFull};
-use tidewire_skip::test_command;
+use tidewire_skip::ChildProgram;
 
 fn line(number: usize) -> String {
     format!("pump,site=oslo turns={number}i")
@@ -109,9 +109,8 @@ fn buffered_lines_are_sent_to_their_destination_after_reopening() {
 }
 
 /// The program that is killed: see the next test.
-#[test]
-fn pushes_until_it_is_killed() {
-    let Some(dir) = std::env::var_os("TIDEWIRE_TEST_BUFFER") else { return };
+fn push_until_killed() {
+    let dir = std::env::var_os("TIDEWIRE_TEST_BUFFER").unwrap();
     let server = std::env::var("TIDEWIRE_TEST_SERVER").unwrap();
     let client = Client::new(ClientOptions { server, ..ClientOptions::default() }).unwrap();
     let gather = Duration::from_millis(1);
@@ -127,6 +126,7 @@ fn pushes_until_it_is_killed() {
 
 #[test]
 fn a_killed_program_loses_and_duplicates_nothing() {
+    let program = ChildProgram::new(push_until_killed);
     let ledger = Arc::new(Mutex::new(Ledger::default()));
     let (count, store) = (AtomicUsize::new(0), ledger.clone());
     let server = Mock::new(move |request| {
@@ -139,7 +139,8 @@ fn a_killed_program_loses_and_duplicates_nothing() {
     });
     let (dir, mut next) = (tempfile::tempdir().unwrap(), 0);
     for round in 0..8 {
-        let mut child = test_command("buffer::pushes_until_it_is_killed")
+        let mut child = program
+            .command()
             .env("TIDEWIRE_TEST_BUFFER", dir.path())
             .env("TIDEWIRE_TEST_SERVER", format!("http://{}", server.address))
             .env("TIDEWIRE_TEST_BEGIN", next.to_string())

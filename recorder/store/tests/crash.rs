@@ -10,16 +10,15 @@ use std::time::Duration;
 use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tidewire_skip::{kill_after, test_command};
+use tidewire_skip::{ChildProgram, kill_after};
 use tidewire_store::{Store, StoreOptions, StoreReader, TopicMeta, verify};
 
 const DIR: &str = "TIDEWIRE_STORE_VICTIM";
 const START: &str = "TIDEWIRE_STORE_START";
 
 /// Appends numbered samples for ever and prints how many are acknowledged.
-#[test]
 fn victim() {
-    let Ok(dir) = std::env::var(DIR) else { return };
+    let dir = std::env::var(DIR).unwrap();
     let start: u64 = std::env::var(START).unwrap().parse().unwrap();
     let options = StoreOptions { segment_bytes: 64 << 10, ..fast() };
     let store = Store::open(&dir, options).unwrap();
@@ -51,9 +50,9 @@ fn victim() {
 }
 
 /// Runs the victim from number `from` for `life`, and returns the last number that it reported as acknowledged.
-fn kill(dir: &Path, from: u64, life: Duration) -> Option<u64> {
-    let mut victim = test_command("crash::victim");
-    victim.arg("--test-threads=1").env(DIR, dir).env(START, from.to_string());
+fn kill(program: &ChildProgram, dir: &Path, from: u64, life: Duration) -> Option<u64> {
+    let mut victim = program.command();
+    victim.env(DIR, dir).env(START, from.to_string());
     let lines = kill_after(&mut victim, life);
     lines.iter().rev().find_map(|line| Some(line.rsplit_once("acknowledged ")?.1.parse().unwrap()))
 }
@@ -77,6 +76,7 @@ fn numbers(dir: &Path) -> Vec<u64> {
 
 #[test]
 fn killed_at_random_moments_nothing_acknowledged_is_lost_or_duplicated() {
+    let program = ChildProgram::new(victim);
     let dir = tempfile::tempdir().unwrap();
     let mut random = StdRng::seed_from_u64(0x7469_6465);
     let mut next = 0;
@@ -88,7 +88,7 @@ fn killed_at_random_moments_nothing_acknowledged_is_lost_or_duplicated() {
             break;
         }
         let life = Duration::from_millis(random.random_range(5..400));
-        let acknowledged = kill(dir.path(), next, life);
+        let acknowledged = kill(&program, dir.path(), next, life);
         if !dir.path().join("tidewire.json").exists() {
             continue;
         }

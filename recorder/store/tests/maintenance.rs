@@ -8,7 +8,7 @@ use crate::common::folder::{copy, files, readable};
 use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tidewire_skip::test_command;
+use tidewire_skip::ChildProgram;
 use tidewire_store::repair::{RepairOptions, repair};
 use tidewire_store::tables::compact;
 use tidewire_store::{Store, StoreError, StoreReader, verify};
@@ -61,14 +61,15 @@ fn a_compacted_recording_has_the_same_in_fewer_bytes() {
     assert!(matches!(compact(dir.path(), |_| {}), Err(StoreError::Locked { .. })));
 }
 
-#[test]
+/// The child process compacts a recording, unless it is killed first.
 fn victim() {
-    let Ok(dir) = std::env::var(DIR) else { return };
+    let dir = std::env::var(DIR).unwrap();
     compact(dir, |_| {}).unwrap();
 }
 
 #[test]
 fn a_killed_compaction_changes_nothing() {
+    let program = ChildProgram::new(victim);
     let (dir, scratch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     scattered(dir.path());
     let before = readable(dir.path());
@@ -76,8 +77,8 @@ fn a_killed_compaction_changes_nothing() {
     for round in 0..10 {
         let own = scratch.path().join(round.to_string());
         copy(dir.path(), &own);
-        let mut child = test_command("maintenance::victim")
-            .arg("--test-threads=1")
+        let mut child = program
+            .command()
             .env(DIR, &own)
             .stdout(Stdio::null())
             .stderr(Stdio::null())

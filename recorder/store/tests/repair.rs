@@ -11,7 +11,7 @@ use crate::common::folder::{copy, files, readable};
 use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tidewire_skip::test_command;
+use tidewire_skip::ChildProgram;
 use tidewire_store::repair::{RepairOptions, Repaired, repair};
 use tidewire_store::{Store, StoreError, StoreReader, verify};
 
@@ -144,15 +144,15 @@ fn a_recording_that_is_being_written_is_left_alone() {
 }
 
 /// Repairs a recording and dies somewhere in between.
-#[test]
 fn victim() {
-    let Ok(dir) = std::env::var(DIR) else { return };
+    let dir = std::env::var(DIR).unwrap();
     repair(dir, &options(), |_| {}).unwrap();
     std::io::stdout().write_all(b"repaired\n").unwrap();
 }
 
 #[test]
 fn a_repair_that_is_killed_loses_nothing() {
+    let program = ChildProgram::new(victim);
     let (dir, scratch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     recording(dir.path());
     let mut random = StdRng::seed_from_u64(8);
@@ -174,8 +174,8 @@ fn a_repair_that_is_killed_loses_nothing() {
         let own = scratch.path().join(round.to_string());
         copy(dir.path(), &own);
         for _ in 0..3 {
-            let mut child = test_command("repair::victim")
-                .arg("--test-threads=1")
+            let mut child = program
+                .command()
                 .env(DIR, &own)
                 .stdout(Stdio::null())
                 .stderr(Stdio::null())

@@ -4,15 +4,14 @@ use std::path::Path;
 use std::process::Stdio;
 
 use crate::common::*;
-use tidewire_skip::test_command;
+use tidewire_skip::ChildProgram;
 use tidewire_store::{Store, TopicMeta};
 
 const INDEX: &str = "TIDEWIRE_TEST_SHARD";
 
-/// Not a test of its own: the reader that gets killed.
-#[test]
-fn reads_until_it_is_killed() {
-    let Some(dir) = std::env::var_os(INDEX) else { return };
+/// The child process holds a read transaction on the index until it is killed.
+fn read_until_killed() {
+    let dir = std::env::var_os(INDEX).unwrap();
     // SAFETY: only LMDB changes the index, and this process opens it once.
     let env =
         unsafe { heed::EnvOpenOptions::new().map_size(1 << 30).open(Path::new(&dir)) }.unwrap();
@@ -23,6 +22,7 @@ fn reads_until_it_is_killed() {
 
 #[test]
 fn a_reader_that_was_killed_does_not_keep_old_pages() {
+    let program = ChildProgram::new(read_until_killed);
     let grown = |with_reader: bool| {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), lazy()).unwrap();
@@ -36,11 +36,8 @@ fn a_reader_that_was_killed_does_not_keep_old_pages() {
         seal(0..2);
         let shard = dir.path().join("index");
         if with_reader {
-            let mut reader = test_command("stale_readers::reads_until_it_is_killed")
-                .env(INDEX, &shard)
-                .stdout(Stdio::piped())
-                .spawn()
-                .unwrap();
+            let mut reader =
+                program.command().env(INDEX, &shard).stdout(Stdio::piped()).spawn().unwrap();
             let out = std::io::BufReader::new(reader.stdout.take().unwrap());
             let mut lines = std::io::BufRead::lines(out);
             assert!(lines.any(|line| line.unwrap() == "reading"));

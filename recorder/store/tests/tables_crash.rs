@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::common::fast;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tidewire_skip::{kill_after, test_command};
+use tidewire_skip::{ChildProgram, kill_after};
 use tidewire_store::tables::Tables;
 use tidewire_store::{Store, StoreOptions, StoreReader, TableName, Value, Want, verify};
 
@@ -21,9 +21,8 @@ const MINUTE: i64 = 60_000_000_000;
 
 /// Writes numbered rows for ever, and prints which are acknowledged and which are deleted. Row i is of
 /// host i % 7, at minute i, with the value i. A scratch table is dropped again and again beside it.
-#[test]
 fn victim() {
-    let Ok(dir) = std::env::var(DIR) else { return };
+    let dir = std::env::var(DIR).unwrap();
     let start: i64 = std::env::var(START).unwrap().parse().unwrap();
     let options = StoreOptions {
         segment_bytes: 16 << 10,
@@ -87,9 +86,9 @@ fn numbers(tables: &Tables) -> Vec<i64> {
 }
 
 /// Runs the victim for a while; returns the last number that it printed of each kind.
-fn kill(dir: &Path, from: i64, life: Duration) -> [i64; 3] {
-    let mut victim = test_command("tables_crash::victim");
-    victim.arg("--test-threads=1").env(DIR, dir).env(START, from.to_string());
+fn kill(program: &ChildProgram, dir: &Path, from: i64, life: Duration) -> [i64; 3] {
+    let mut victim = program.command();
+    victim.env(DIR, dir).env(START, from.to_string());
     let mut reported = [-1; 3];
     for line in kill_after(&mut victim, life) {
         for (word, last) in ["acknowledged ", "deleting ", "deleted "].iter().zip(&mut reported) {
@@ -103,12 +102,13 @@ fn kill(dir: &Path, from: i64, life: Duration) -> [i64; 3] {
 
 #[test]
 fn killed_at_200_random_moments_no_acknowledged_row_is_lost_or_duplicated() {
+    let program = ChildProgram::new(victim);
     let dir = tempfile::tempdir().unwrap();
     let mut random = StdRng::seed_from_u64(14);
     let (mut next, mut acknowledged, mut begun, mut gone) = (0, -1, -1, -1);
     for round in 0..200 {
         let life = Duration::from_millis(random.random_range(2..90));
-        let reported = kill(dir.path(), next, life);
+        let reported = kill(&program, dir.path(), next, life);
         acknowledged = acknowledged.max(reported[0]);
         begun = begun.max(reported[1]);
         gone = gone.max(reported[2]);

@@ -3,12 +3,14 @@
 //! On a developer's machine [`skip!`] prints the reason, and the test returns. Where the variable `CI` is set it fails the test,
 //! unless `tests/support/allowed.txt` lists it.
 
+mod child;
 mod port;
 mod process;
 mod wait;
 
 use std::path::PathBuf;
 
+pub use child::ChildProgram;
 pub use port::free_port;
 pub use process::{KillOnDrop, kill_after, test_command};
 pub use wait::{poll, until, until_within};
@@ -76,13 +78,9 @@ mod tests {
 
     #[test]
     fn a_skip_fails_in_ci_only() {
-        const TEST: &str = "tests::a_skip_fails_in_ci_only";
-        if std::env::var_os("TIDEWIRE_TEST_SKIPS").is_some() {
-            return skip!("no {} here", "camera");
-        }
+        let program = ChildProgram::new(|| skip!("no {} here", "camera"));
         for (ci, passes) in [("", true), ("true", false)] {
-            let mut again = test_command(TEST);
-            let output = again.env("TIDEWIRE_TEST_SKIPS", "1").env("CI", ci).output().unwrap();
+            let output = program.command().env("CI", ci).output().unwrap();
             assert_eq!(output.status.success(), passes, "CI={ci}");
             assert!(String::from_utf8_lossy(&output.stderr).contains("no camera here"));
         }

@@ -1,4 +1,4 @@
-//! Child processes that run one test of the current test binary.
+//! Starts and kills the child processes of tests.
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::ExitStatusExt;
@@ -6,6 +6,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 /// A command that runs the test with this full name, without capturing its output.
+///
+/// The tests of earlier releases call this. New tests use [`crate::ChildProgram`].
 pub fn test_command(name: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("a test knows its own path"));
     command.args(["--exact", name, "--nocapture"]);
@@ -29,8 +31,7 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// Runs a command for `lifetime`, sends it SIGKILL, and returns the lines that it printed. The test harness may put the test's
-/// name in front of the first one.
+/// Runs a command for `lifetime`, sends it SIGKILL, and returns the lines that it printed.
 ///
 /// # Panics
 /// It had exited by itself.

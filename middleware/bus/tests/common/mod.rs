@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, Sample, Transports, testing};
 use tidewire_qos::Qos;
-pub use tidewire_skip::{KillOnDrop, test_command, until};
+pub use tidewire_skip::{ChildProgram, KillOnDrop, until};
 
 /// Long enough for a loaded machine; nothing waits it out unless it fails.
 pub const TIMEOUT: Duration = Duration::from_secs(30);

@@ -20,10 +20,9 @@ fn transports() -> Transports {
     }
 }
 
-/// The other side: writes when this process was started for it, else does nothing.
-#[test]
-fn as_the_writer_to_be_killed() {
-    let Ok(domain) = std::env::var("TIDEWIRE_TEST_ENTITIES_DOMAIN") else { return };
+/// The child process writes three samples and waits to be killed.
+fn write_and_wait() {
+    let domain = std::env::var("TIDEWIRE_TEST_ENTITIES_DOMAIN").unwrap();
     let bus = Participant::builder()
         .domain(domain.parse().unwrap())
         .name("other/process")
@@ -39,6 +38,7 @@ fn as_the_writer_to_be_killed() {
 }
 
 fn kill_its_writer(over: &str, transports: Transports) {
+    let program = ChildProgram::new(write_and_wait);
     let domain = tidewire_bus::testing::free_domain();
     let bus = join(domain, "reader", transports);
     let reader = bus.cached_reader::<Temperature>("killed", &everything()).unwrap();
@@ -46,7 +46,8 @@ fn kill_its_writer(over: &str, transports: Transports) {
     let ended = reader.read_condition(States::NOT_ALIVE);
     set.attach(&ended).unwrap();
     let mut other = KillOnDrop::spawn(
-        test_command("entities::killed::as_the_writer_to_be_killed")
+        program
+            .command()
             .env("TIDEWIRE_TEST_ENTITIES_DOMAIN", domain.to_string())
             .env("TIDEWIRE_TEST_ENTITIES_OVER", over)
             .stdout(Stdio::null()),

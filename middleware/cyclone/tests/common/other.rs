@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsReader, DdsWriter};
 use tidewire_idl::KeyHash;
 use tidewire_qos::{Qos, Security};
-use tidewire_skip::test_command;
+use tidewire_skip::ChildProgram;
 use tidewire_transport::EndpointSpec;
 use tidewire_transport::dds::{DdsSample, Sink};
 
@@ -30,10 +30,10 @@ pub struct Other {
 }
 
 impl Other {
-    /// With the credentials in `folder`. The test binary has a test `as_the_other_side` that calls
-    /// [`run`].
-    pub fn start(domain: u16, folder: &Path) -> Self {
-        let mut child = test_command("security::as_the_other_side")
+    /// Starts `program`, which is [`run`], with the credentials in `folder`.
+    pub fn start(program: &ChildProgram, domain: u16, folder: &Path) -> Self {
+        let mut child = program
+            .command()
             .env(FOLDER, folder)
             .env(DOMAIN, domain.to_string())
             .stdin(Stdio::piped())
@@ -125,9 +125,9 @@ pub fn spec(topic: &str) -> EndpointSpec {
     spec
 }
 
-/// What the other process does; returns at once in any other.
+/// The child process obeys the commands on its standard input, and prints events as JSON.
 pub fn run() {
-    let Some(folder) = std::env::var_os(FOLDER) else { return };
+    let folder = std::env::var_os(FOLDER).unwrap();
     let domain = std::env::var(DOMAIN).unwrap().parse().unwrap();
     let mut options = DdsOptions::new(domain, "other");
     options.security = Some(Security::in_folder(folder));

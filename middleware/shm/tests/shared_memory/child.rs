@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::support::*;
 use rustix::process::{Pid, WaitOptions, waitpid};
 use tidewire_shm::{ShmDomain, ShmOptions};
-use tidewire_skip::test_command;
+use tidewire_skip::ChildProgram;
 
 /// A process of ours, killed when dropped.
 pub struct Process {
@@ -17,9 +17,9 @@ pub struct Process {
 
 impl Process {
     /// Starts `role` as participant `id` and waits until it says it is ready.
-    pub fn start(shm: &TestDomain, role: &str, id: u8) -> Self {
-        let mut child = test_command("child::plays_its_role")
-            .arg("--test-threads=1")
+    pub fn start(program: &ChildProgram, shm: &TestDomain, role: &str, id: u8) -> Self {
+        let mut child = program
+            .command()
             .env("TIDEWIRE_TEST_ROLE", role)
             .env("TIDEWIRE_TEST_ID", id.to_string())
             .env("TIDEWIRE_TEST_DOMAIN", shm.domain.to_string())
@@ -73,10 +73,9 @@ impl Drop for Process {
     }
 }
 
-/// Not a test of its own: what the child processes run.
-#[test]
-fn plays_its_role() {
-    let Ok(role) = std::env::var("TIDEWIRE_TEST_ROLE") else { return };
+/// The child process plays the role that its environment names.
+pub fn play_role() {
+    let role = std::env::var("TIDEWIRE_TEST_ROLE").unwrap();
     let number = |name: &str| std::env::var(name).unwrap().parse::<u16>().unwrap();
     let id = number("TIDEWIRE_TEST_ID") as u8;
     let domain = number("TIDEWIRE_TEST_DOMAIN");

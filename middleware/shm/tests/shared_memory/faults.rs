@@ -6,15 +6,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tidewire_shm::{ShmDomain, ShmError};
+use tidewire_skip::ChildProgram;
 
-use crate::child::Process;
+use crate::child::{Process, play_role};
 use crate::support::*;
 
 #[test]
 fn another_process_reads_and_is_woken() {
+    let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
-    let mut child = Process::start(&shm, "reader", 2);
+    let mut child = Process::start(&program, &shm, "reader", 2);
     let mut writer = domain.writer(&reliable("t", Duration::from_secs(20)), guid(1)).unwrap();
     assert_eq!(writer.reader_participants(), [[2; 12]]);
     for sequence in 1..=1_000 {
@@ -27,9 +29,10 @@ fn another_process_reads_and_is_woken() {
 
 #[test]
 fn all_samples_of_a_process_that_ends_arrive() {
+    let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
-    let mut child = Process::start(&shm, "writer", 2);
+    let mut child = Process::start(&program, &shm, "writer", 2);
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();
     let mut seen = Vec::new();
     until("all samples", || {
@@ -45,10 +48,11 @@ fn all_samples_of_a_process_that_ends_arrive() {
 
 #[test]
 fn a_killed_reader_is_unmatched_and_the_writer_continues() {
+    let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
     let spec = reliable("t", Duration::from_secs(20));
-    let mut child = Process::start(&shm, "idle reader", 2);
+    let mut child = Process::start(&program, &shm, "idle reader", 2);
     let mut reader = domain.reader(&spec, guid(3)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
     assert_eq!(writer.matched(), 2);
@@ -66,17 +70,18 @@ fn a_killed_reader_is_unmatched_and_the_writer_continues() {
     until("the victim's leaving", || domain.locals().len() == 1 && writer.matched() == 1);
     assert_eq!(send(&mut writer, 3_001).unwrap(), 1);
     // A successor is served from now on.
-    let mut next = Process::start(&shm, "reader", 4);
+    let mut next = Process::start(&program, &shm, "reader", 4);
     assert_eq!(send(&mut writer, 3_100).unwrap(), 2);
     next.await_line("got 3100");
 }
 
 #[test]
 fn a_stopped_reader_costs_one_timeout_and_catches_up() {
+    let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
     let spec = reliable("t", Duration::from_millis(50));
-    let mut child = Process::start(&shm, "reader", 2);
+    let mut child = Process::start(&program, &shm, "reader", 2);
     let mut reader = domain.reader(&spec, guid(3)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
     child.stop();
@@ -99,11 +104,12 @@ fn a_stopped_reader_costs_one_timeout_and_catches_up() {
 
 #[test]
 fn a_killed_writer_leaves_its_reader_whole() {
+    let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();
     for id in 2..5 {
-        let mut child = Process::start(&shm, "endless writer", id);
+        let mut child = Process::start(&program, &shm, "endless writer", id);
         let mut seen = 0;
         until("some samples", || {
             seen += drain(&mut reader).len();
@@ -120,8 +126,12 @@ fn a_killed_writer_leaves_its_reader_whole() {
 
 #[test]
 fn the_next_participant_cleans_up_after_all_were_killed() {
+    let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
-    let mut dead = [Process::start(&shm, "reader", 2), Process::start(&shm, "endless writer", 3)];
+    let mut dead = [
+        Process::start(&program, &shm, "reader", 2),
+        Process::start(&program, &shm, "endless writer", 3),
+    ];
     dead.iter_mut().for_each(Process::kill);
     assert!(!shm.residue().is_empty());
     let domain = shm.join(1, "p");
@@ -132,8 +142,9 @@ fn the_next_participant_cleans_up_after_all_were_killed() {
 
 #[test]
 fn a_domain_of_dead_processes_is_cleaned_up_by_a_neighbour() {
+    let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
-    let mut dead = Process::start(&shm, "endless writer", 2);
+    let mut dead = Process::start(&program, &shm, "endless writer", 2);
     dead.kill();
     assert!(!shm.residue().is_empty());
     drop(ShmDomain::join(shm.domain + 1000, [1; 12], "neighbour", &shm.options()).unwrap());
@@ -142,9 +153,10 @@ fn a_domain_of_dead_processes_is_cleaned_up_by_a_neighbour() {
 
 #[test]
 fn a_late_joiner_sees_no_dead_participants() {
+    let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
-    let _living = Process::start(&shm, "reader", 2);
-    let mut dead = Process::start(&shm, "idle reader", 3);
+    let _living = Process::start(&program, &shm, "reader", 2);
+    let mut dead = Process::start(&program, &shm, "idle reader", 3);
     dead.kill();
     let domain = shm.join(1, "p");
     let present: Vec<_> = domain.locals().iter().map(|p| p.prefix[0]).collect();
@@ -155,10 +167,11 @@ fn a_late_joiner_sees_no_dead_participants() {
 /// must not block the processes that clean up after it.
 #[test]
 fn an_empty_segment_of_a_killed_process_blocks_nothing() {
+    let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();
-    let mut child = Process::start(&shm, "endless writer", 2);
+    let mut child = Process::start(&program, &shm, "endless writer", 2);
     until("a sample", || !drain(&mut reader).is_empty());
     child.stop();
     // As if it had just begun to connect to another reader.

@@ -5,16 +5,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use tidewire_shm::{ShmDomain, ShmError, ShmOptions};
+use tidewire_skip::ChildProgram;
 
 use crate::support::*;
 
-const INSIDE: &str = "TIDEWIRE_TEST_SMALL_SHM";
-
 #[test]
 fn writing_into_a_full_dev_shm_fails() {
-    if std::env::var_os(INSIDE).is_some() {
-        return write_until_it_is_full();
-    }
+    let program = ChildProgram::new(write_until_it_is_full);
     let mut unshare = Command::new("unshare");
     unshare.args(["--user", "--map-root-user", "--mount"]);
     let allowed =
@@ -24,13 +21,8 @@ fn writing_into_a_full_dev_shm_fails() {
         return;
     }
     let mount = "mount -t tmpfs -o size=4m tmpfs /dev/shm && exec \"$0\" \"$@\"";
-    let status = unshare
-        .args(["sh", "-c", mount])
-        .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "full::writing_into_a_full_dev_shm_fails", "--nocapture"])
-        .env(INSIDE, "yes")
-        .status()
-        .unwrap();
+    unshare.args(["sh", "-c", mount]).arg(std::env::current_exe().unwrap());
+    let status = program.append_to(&mut unshare).status().unwrap();
     assert!(status.success(), "{status}");
 }
 

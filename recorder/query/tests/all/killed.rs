@@ -12,7 +12,7 @@ use crate::common::{self, MS, NOON, payload, sample, values};
 use serde_json::Value as Json;
 use tidewire_query::Engine;
 use tidewire_query::rollup::{Builder, Spec};
-use tidewire_skip::{kill_after, test_command};
+use tidewire_skip::{ChildProgram, kill_after};
 use tidewire_store::{Kind, Store, StoreOptions, TableName, Value, verify};
 
 const DIR: &str = "TIDEWIRE_ROLLUPS_VICTIM";
@@ -27,9 +27,8 @@ fn builder(store: &Arc<Store>) -> Builder {
 }
 
 /// Writes numbered rows and samples for ever, the rows of one site 20 s late, and prints how many are on disk.
-#[test]
 fn victim() {
-    let Ok(dir) = std::env::var(DIR) else { return };
+    let dir = std::env::var(DIR).unwrap();
     let start = std::env::var(START).unwrap();
     let (samples, rows) = start.split_once(' ').unwrap();
     let (samples, rows): (i64, i64) = (samples.parse().unwrap(), rows.parse().unwrap());
@@ -76,9 +75,9 @@ fn victim() {
 }
 
 /// Runs the victim for a while; how many samples and rows it called acknowledged.
-fn kill(dir: &Path, from: [i64; 2], life: Duration) -> [i64; 2] {
-    let mut victim = test_command("killed::victim");
-    victim.arg("--test-threads=1").env(DIR, dir).env(START, format!("{} {}", from[0], from[1]));
+fn kill(program: &ChildProgram, dir: &Path, from: [i64; 2], life: Duration) -> [i64; 2] {
+    let mut victim = program.command();
+    victim.env(DIR, dir).env(START, format!("{} {}", from[0], from[1]));
     let mut reported = from;
     for line in kill_after(&mut victim, life) {
         if let Some((_, counts)) = line.rsplit_once("acknowledged ") {
@@ -100,13 +99,15 @@ fn count(engine: &Engine, sql: &str) -> i64 {
 
 #[test]
 fn rollups_and_compaction_survive_kills_at_random_moments() {
+    let program = ChildProgram::new(victim);
     let kills = std::env::var("TIDEWIRE_KILLS").map_or(12, |kills| kills.parse().unwrap());
     let dir = tempfile::tempdir().unwrap();
     let (mut next, mut chance) = ([0, 0], 14_u64);
     for round in 0..kills {
         chance =
             chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        let reported = kill(dir.path(), next, Duration::from_millis(50 + (chance >> 33) % 400));
+        let reported =
+            kill(&program, dir.path(), next, Duration::from_millis(50 + (chance >> 33) % 400));
         let Ok(engine) = Engine::open(dir.path()) else {
             assert_eq!(reported, [0, 0], "round {round}");
             continue;
