@@ -141,13 +141,7 @@ fn the_sample_counts_of_a_launched_ingress_match() {
     let dir = tempfile::tempdir().unwrap();
     let domain = tidewire_bus::testing::free_domain();
     let (file, socket) = (dir.path().join("plant.yaml"), dir.path().join("in.sock"));
-    let client = format!(
-        "for i in 1 2 3 4 5 6 7 8 9 10; do [ -S {0} ] && break; sleep 0.2; done; \
-         python3 -c 'import socket; s = socket.socket(socket.AF_UNIX); s.connect(\"{0}\"); \
-         [s.sendall((\"level,tank=t%d v=%d\\n\" % (i % 3, i)).encode()) for i in range(500)]; \
-         s.shutdown(socket.SHUT_WR); s.recv(1)'; sleep 60",
-        socket.display()
-    );
+    let client = root().join("tests/interop/lines_client.py");
     write(
         &file,
         &format!(
@@ -155,7 +149,7 @@ fn the_sample_counts_of_a_launched_ingress_match() {
                recorder: {{kind: record, site: plant}}\n  \
                intake:\n    kind: ingress\n    site: plant\n    needs: recorder\n    \
                  params: {{listen: [\"line+unix://{}\"]}}\n  \
-               client:\n    run: [sh, -c, {client:?}]\n    site: plant\n    needs: intake\n",
+               client:\n    run: [python3, {client:?}, {socket:?}]\n    site: plant\n    needs: intake\n",
             socket.display()
         ),
     );

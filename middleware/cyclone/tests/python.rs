@@ -246,40 +246,6 @@ fn a_peer_that_loses_liveliness_is_reported() {
     assert!(participant.discovered().writers.contains_key(&writer), "it has not left");
 }
 
-/// A value written and disposed at once, as `dds_writedispose` does. Its key is not what it begins with.
-const WRITE_DISPOSE: &str = r#"
-import json, sys, time
-from dataclasses import dataclass
-import cyclonedds.idl.annotations as annotate
-from cyclonedds.core import Policy, Qos
-from cyclonedds.domain import DomainParticipant
-from cyclonedds.idl import IdlStruct
-from cyclonedds.idl.types import float64
-from cyclonedds.pub import DataWriter
-from cyclonedds.topic import Topic
-from cyclonedds.util import duration
-
-@dataclass
-@annotate.final
-@annotate.autoid("sequential")
-class Gauge(IdlStruct, typename="works::Gauge"):
-    v: float64
-    point: str
-    annotate.key("point")
-
-qos = Qos(Policy.Reliability.Reliable(duration(seconds=10)), Policy.History.KeepAll)
-participant = DomainParticipant(int(sys.argv[1]))
-writer = DataWriter(participant, Topic(participant, "works/gauge", Gauge, qos=qos), qos=qos)
-while not writer.get_matched_subscriptions():
-    time.sleep(0.02)
-time.sleep(0.5)
-writer.write(Gauge(1.5, "pump"))
-writer.write_dispose(Gauge(2.5, "pump"))
-writer.write(Gauge(3.5, "pump"))
-print(json.dumps({"event": "done"}))
-sys.stdin.read()
-"#;
-
 /// Knows the type.
 struct Keyed(KeyReader, Mutex<Vec<DdsSample>>);
 
@@ -313,7 +279,8 @@ fn a_value_that_is_disposed_as_it_is_written_is_both() {
     let sink = Arc::new(Keyed(keys, Mutex::default()));
     let _reader = participant.reader(&spec, sink.clone()).unwrap();
     let mut command = python();
-    command.args(["-c", WRITE_DISPOSE, &number.to_string()]);
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/interop/write_dispose_peer.py");
+    command.args([script, &number.to_string()]);
     let publisher = Peer::run(command);
     publisher.event("done");
     until("the last value", || {

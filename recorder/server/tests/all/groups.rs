@@ -12,7 +12,7 @@ use tidewire_server::{Server, ServerOptions};
 use tidewire_store::tables::{Retention, Rule};
 use tidewire_store::{Store, StoreOptions};
 
-use crate::support::{TestServer, curl, python, run};
+use crate::support::{TestServer, curl, run_script};
 
 /// The only recorder of a group.
 struct Node {
@@ -164,19 +164,6 @@ fn a_rate_rule_compares_with_the_stored_value_of_the_same_series() {
     assert_eq!(stored(&far), "[[1000000000,0],[2000000000,1]]");
 }
 
-const SUBSCRIBERS: &str = r#"
-import json, sys
-from websockets.sync.client import connect
-
-with connect(f"ws://{sys.argv[1]}/api/v1/subscribe?tables=*") as page:
-    while "unavailable" not in (news := json.loads(page.recv(30))[0]):
-        pass
-    print(news["unavailable"])
-with connect(f"ws://{sys.argv[1]}/", subprotocols=["foxglove.sdk.v1"]) as viewer:
-    while "group b" not in json.loads(viewer.recv(30)).get("message", ""):
-        pass
-"#;
-
 #[test]
 fn subscribers_and_large_partial_results_name_a_missing_group() {
     let a = Node::start("a", None);
@@ -189,5 +176,5 @@ fn subscribers_and_large_partial_results_name_a_missing_group() {
     assert!(large.header("tidewire-notes").unwrap().contains("group b"), "{}", large.head);
 
     let server = a.db.server.address().to_string();
-    assert_eq!(run(python("websockets").args(["-", &server]), SUBSCRIBERS.as_bytes()), "['b']\n");
+    assert_eq!(run_script("missing_group.py", &[&server]), "['b']\n");
 }

@@ -15,32 +15,9 @@ fn assert_within_memory() {
     assert!(peak.parse::<u64>().unwrap() < 1 << 20, "the server took {peak} KiB");
 }
 
-const GRPC: &str = r#"
-import sys
-sys.path.insert(0, sys.argv[2])
-import grpc
-import tidewire_pb2 as wire, tidewire_pb2_grpc as service
-
-tidewire = service.TidewireStub(grpc.insecure_channel(sys.argv[1]))
-follow = lambda sql: tidewire.Subscribe(wire.SubscribeRequest(sql=sql))
-for call in [
-    lambda: tidewire.Write(iter([wire.WriteRequest(lines="m v=1\n" * (6 << 20))])),
-    lambda: tidewire.Query(wire.QueryRequest(sql=" " * (5 << 20))),
-    lambda: follow(" " * (5 << 20)),
-    lambda: tidewire.Subscribe(wire.SubscribeRequest(tables=[f"t{n}*" for n in range(20_000)])),
-    lambda: follow("SELECT * FROM generate_series(1, 100000000)"),
-    lambda: follow("SELECT repeat('x', 1000) || value FROM generate_series(1, 90000)"),
-]:
-    try:
-        next(call())
-        print("answered")
-    except grpc.RpcError as error:
-        print("unavailable" if error.code() == grpc.StatusCode.UNAVAILABLE else "refused")
-"#;
-
 #[test]
 fn exceeding_each_limit_of_grpc_and_of_a_continuous_query_is_an_error() {
-    assert_eq!(with_generated_code(&TestServer::open(), GRPC), "refused\n".repeat(6));
+    assert_eq!(with_generated_code(&TestServer::open(), "grpc_limits.py"), "refused\n".repeat(6));
     assert_within_memory();
 }
 

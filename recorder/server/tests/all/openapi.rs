@@ -1,6 +1,6 @@
 //! The OpenAPI document, exercised by a tool that knows nothing else of the routes.
 
-use crate::support::{TestServer, curl, python, run};
+use crate::support::{TestServer, curl, run, script};
 
 #[test]
 fn the_server_conforms_to_its_openapi_document() {
@@ -19,11 +19,9 @@ fn the_server_conforms_to_its_openapi_document() {
     names.dedup();
     assert_eq!(names.len(), all, "each has a name of its own");
     let dir = tempfile::tempdir().unwrap();
-    let mut schemathesis = python("schemathesis");
+    let mut schemathesis = script("run_schemathesis.py");
     // No schema says which strings are SQL, and the tool cannot write Protobuf.
     schemathesis.current_dir(dir.path()).args([
-        "-c",
-        "import sys; from schemathesis.cli import schemathesis; sys.exit(schemathesis())",
         "run",
         &db.url("/openapi.json"),
         "--max-examples=25",

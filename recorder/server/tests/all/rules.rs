@@ -7,23 +7,6 @@ use tidewire_rules::{RuleEngine, Rules};
 use crate::live::with_generated_code;
 use crate::support::TestServer;
 
-const GRPC: &str = r#"
-import sys
-sys.path.insert(0, sys.argv[2])
-import grpc
-import points_pb2 as points, tidewire_pb2 as wire, tidewire_pb2_grpc as service
-
-def point(level):
-    point = points.Point(measurement="tank", tags={"way": "grpc"}, time=level)
-    point.fields["level"].double_value = level
-    return point
-
-tidewire = service.TidewireStub(grpc.insecure_channel(sys.argv[1]))
-request = wire.WriteRequest(points=points.Points(points=[point(5), point(50)]))
-reply, = tidewire.Write(iter([request]))
-assert (reply.stored, reply.refused) == (2, 0), reply
-"#;
-
 #[test]
 fn rules_apply_to_rows_of_all_formats() {
     let db = TestServer::open();
@@ -45,7 +28,7 @@ fn rules_apply_to_rows_of_all_formats() {
     ] {
         assert_eq!(db.post(path, body).status, 204, "{path}");
     }
-    with_generated_code(&db, GRPC);
+    with_generated_code(&db, "grpc_rules.py");
     let ways = ["csv", "grpc", "json", "lines"];
     let response = |sql: &str| {
         let all: serde_json::Value = serde_json::from_str(&db.values(sql)).unwrap();

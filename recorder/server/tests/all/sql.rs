@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{HttpResponse, TestServer, curl, python, run};
+use crate::support::{HttpResponse, TestServer, curl, run_script};
 use tidewire_server::ServerOptions;
 use tidewire_store::StoreOptions;
 
@@ -42,21 +42,8 @@ fn results_have_the_requested_format() {
             curl(&["-H", &kind, "--data-binary", "@-", &db.url("/api/v1/sql")], body.as_bytes());
         assert_eq!(response.body, "[\n{\"one\":1}\n]\n", "{body}");
     }
-    let read = r#"
-import io, sys, urllib.request
-import pyarrow as pa, pyarrow.parquet
-url = sys.argv[1] + "?q=SELECT+*+FROM+cpu+ORDER+BY+time&format="
-parquet = pa.parquet.read_table(io.BytesIO(urllib.request.urlopen(url + "parquet").read()))
-arrow = pa.ipc.open_stream(urllib.request.urlopen(url + "arrow").read()).read_all()
-assert parquet.equals(arrow), (parquet, arrow)
-assert arrow.column("v").to_pylist() == [1.5, 2] and arrow.column("n").to_pylist() == [2, None]
-print(arrow.schema.field("time").type, arrow.schema.field("host").type)
-"#;
     let url = db.url("/api/v1/sql");
-    assert_eq!(
-        run(python("pyarrow").args(["-", &url]), read.as_bytes()),
-        "timestamp[ns, tz=UTC] string\n"
-    );
+    assert_eq!(run_script("result_formats.py", &[&url]), "timestamp[ns, tz=UTC] string\n");
 }
 
 #[test]

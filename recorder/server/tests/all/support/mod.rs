@@ -146,16 +146,21 @@ pub fn has(program: &str, package: &str) -> bool {
     false
 }
 
-/// Python with a package that the tests' environment has.
-pub fn python(package: &str) -> Command {
-    let python = venv().join("bin/python");
-    let has = Command::new(&python).args(["-c", &format!("import {package}")]).output();
-    assert!(
-        has.is_ok_and(|output| output.status.success()),
-        "{} has no package {package}; run deploy/setup.sh test (make test does)",
-        python.display()
-    );
-    Command::new(python)
+/// Returns the interpreter that has the packages which tests need.
+pub fn python() -> Command {
+    Command::new(venv().join("bin/python"))
+}
+
+/// Returns a command that runs a file of this crate's `tests/python`.
+pub fn script(name: &str) -> Command {
+    let mut command = python();
+    command.arg(format!("{}/tests/python/{name}", env!("CARGO_MANIFEST_DIR")));
+    command
+}
+
+/// Runs a [`script`], which must succeed, and returns what it prints.
+pub fn run_script(name: &str, arguments: &[&str]) -> String {
+    run(script(name).args(arguments), b"")
 }
 
 /// Where a program of the tests is: on this system, or beside their Python. `None` if the system has no package of it.
