@@ -153,4 +153,13 @@ fn health_names_the_same_build_as_the_command() {
 
     let printed = tidewire(&["--version"]).output().unwrap().stdout;
     assert_eq!(String::from_utf8(printed).unwrap(), format!("tidewire {version} ({commit})\n"));
+
+    // Only a build from a source archive may say `unknown`. HEAD may have moved since the build, so
+    // any commit of the checkout will do.
+    if root().join(".git").exists() {
+        assert_ne!(commit, "unknown");
+        let mut git = Command::new("git");
+        git.current_dir(root()).args(["rev-parse", "--verify", &format!("{commit}^{{commit}}")]);
+        CommandOutput::of(&mut git).succeeds();
+    }
 }
