@@ -92,9 +92,14 @@ fn take(reader: &Reader<Anomaly>) -> Anomaly {
     reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses").data
 }
 
-fn nothing_more(reader: &Reader<Anomaly>) {
-    let extra = reader.recv_timeout(Duration::from_millis(700)).unwrap();
-    assert!(extra.is_none(), "a sample came twice or came back: {extra:?}");
+/// Asserts that a sample written now is the next one that each reader gets.
+#[track_caller]
+fn assert_nothing_more(writer: &Writer<Anomaly>, readers: &[&Reader<Anomaly>]) {
+    let marker = anomaly(&format!("marker/{}", now_ns()), -1.0);
+    writer.write(&marker).unwrap();
+    for reader in readers {
+        assert_eq!(take(reader), marker, "a sample came twice or came back");
+    }
 }
 
 /// A recorder reads a topic only when it has seen a writer of it, here and at the other site.
@@ -141,8 +146,9 @@ fn crosses_both_ways(sites: &Sites) {
     exchange_out.write(&anomaly("exchange/gateway", 4.0)).unwrap();
     assert_eq!(take(&exchange_in).point, "exchange/gateway");
     assert_eq!(take(&plant_in).point, "exchange/gateway");
-    nothing_more(&plant_in);
-    nothing_more(&exchange_in);
+    for writer in [&plant_out, &exchange_out] {
+        assert_nothing_more(writer, &[&plant_in, &exchange_in]);
+    }
 }
 
 #[test]
@@ -255,8 +261,11 @@ fn a_denied_topic_is_not_forwarded() {
         writer.write(&anomaly("plant/pump1", 1.0)).unwrap();
     }
     assert_eq!(take(&open).point, "plant/pump1");
-    nothing_more(&secret);
-    nothing_more(&other);
+    assert_nothing_more(&writers[2], &[&open]);
+    for (writer, reader) in writers.iter().zip([secret, other]) {
+        assert_eq!(writer.matched_readers(), 0, "the bridge reads a topic that must not cross");
+        assert!(reader.take().unwrap().is_none());
+    }
     assert_eq!(Anomaly::TYPE_NAME, "tidewire::event::Anomaly");
 }
 
@@ -461,7 +470,7 @@ fn samples_written_during_an_outage_arrive_afterwards() {
         write(100 * round + 50..100 * (round + 1));
         read(100 * round..100 * (round + 1));
     }
-    nothing_more(&reader);
+    assert_nothing_more(&writer, &[&reader]);
     assert_eq!(bridges[1].stats.missed.load(Ordering::Relaxed), 0);
 }
 
@@ -482,7 +491,7 @@ fn a_link_that_stalls_until_it_times_out_loses_nothing() {
     link.stall(false);
     until("the stalled connection is closed", || link.breaks() > 0);
     (1..100).for_each(|i| assert_eq!(take(&reader).score, f64::from(i)));
-    nothing_more(&reader);
+    assert_nothing_more(&writer, &[&reader]);
 }
 
 #[test]

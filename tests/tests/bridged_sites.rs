@@ -113,6 +113,9 @@ fn take(reader: &RawReader) -> Sample {
 }
 
 /// The points and numbers of the next samples, sorted. Asserts that no more follow.
+///
+/// A later sample could not show that: it overtakes a backlog, and is not ordered with the samples
+/// of other writers.
 fn received(reader: &RawReader, count: usize) -> Vec<(String, u8)> {
     let next = |_| take(reader);
     let mut all: Vec<_> =

@@ -144,7 +144,20 @@ fn take(reader: &RawReader) -> Sample {
     reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses")
 }
 
+/// Asserts that exactly these numbers arrive on a topic that keeps its order. A later sample of
+/// `writer` shows that no more follow.
+fn assert_arrive_in_order(reader: &RawReader, writer: &RawWriter, numbers: std::ops::Range<u32>) {
+    for expected in numbers {
+        assert_eq!(number(&take(reader)), expected);
+    }
+    write(writer, [u32::MAX], 8);
+    assert_eq!(number(&take(reader)), u32::MAX, "one too many");
+}
+
 /// The numbers of the next `count` samples. Asserts that no more follow.
+///
+/// A later sample could not show that: it overtakes a backlog, and is not ordered with the samples
+/// of other writers.
 fn numbers(reader: &RawReader, count: usize) -> Vec<u32> {
     let all = (0..count).map(|_| number(&take(reader))).collect();
     assert_eq!(reader.recv_timeout(Duration::from_millis(500)).unwrap(), None, "one too many");
@@ -428,7 +441,7 @@ fn a_full_reader_blocks_neither_another_topic_nor_the_writers() {
     office.has_logged("held", 6000);
     let writer = mine.writer("free", &Qos::reliable());
     write(&writer, 0..100, 8);
-    assert!(numbers(&free, 100).into_iter().eq(0..100));
+    assert_arrive_in_order(&free, &writer, 0..100);
     until("the reader is named", || {
         office.flow("held")["why"].as_str().is_some_and(|why| why.contains("reader"))
     });
@@ -499,7 +512,7 @@ fn a_link_that_is_merely_slow_keeps_the_order_and_loses_nothing() {
     let writer = mine.writer("level", &Qos::reliable());
     std::thread::scope(|scope| {
         scope.spawn(|| write(&writer, 0..6000, 1000));
-        assert!(numbers(&reader, 6000).into_iter().eq(0..6000));
+        assert_arrive_in_order(&reader, &writer, 0..6000);
     });
     assert!(mine.flow("level")["dropped"][0].is_null(), "{}", mine.flow("level"));
 }

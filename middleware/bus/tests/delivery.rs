@@ -24,8 +24,6 @@ fn each_raw_sample_comes_once(transports: Transports) {
             reader.take_into(&mut got, 1000);
             got.len() >= 100
         });
-        settle();
-        assert_eq!(reader.take().unwrap(), None, "{transports:?}: nothing comes twice");
         for (i, sample) in got.iter().enumerate() {
             assert_eq!(sample.payload, payload(&[i as u32 % 4, i as u32]));
             assert_eq!(sample.info.source_time, before + i as i64);
@@ -40,6 +38,8 @@ fn each_raw_sample_comes_once(transports: Transports) {
         }
         assert_eq!((reader.received(), reader.lost(), writer.written()), (100, 0, 100));
         until("the match", || reader.matched_writers() == 1);
+        assert_nothing_more(&reader, &writer);
+        assert!(transports == DDS || writer.dds_data_written() == 0, "DDS carries a copy");
     }
 }
 
@@ -88,13 +88,15 @@ fn each_block_comes_once(transports: Transports) {
         }
     }
     drop(writer.loan().unwrap());
-    for i in 0..20u8 {
-        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("20 blocks");
+    // The next block shows that the dropped loan has left neither a sample nor a gap.
+    writer.write(&Block64 { data: [20; 64] }).unwrap();
+    for i in 0..=20u8 {
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("21 blocks");
         assert_eq!(sample.data.data, [i; 64]);
         assert_eq!(sample.info.sequence, u64::from(i) + 1);
     }
-    settle();
     assert!(reader.take().unwrap().is_none());
+    assert!(transports == DDS || writer.dds_data_written() == 0, "DDS carries a copy");
     assert_eq!(reader.lost(), 0, "a loan that is dropped is no lost sample");
 }
 
@@ -128,8 +130,8 @@ fn a_participant_receives_its_own_samples_once_over_each_transport() {
         writer.write(&payload(&[1, 2]), 5, None).unwrap();
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("our own sample");
         assert_eq!((word(&sample, 1), &*sample.info.point), (2, "plant/a"));
-        settle();
-        assert!(reader.take().unwrap().is_none());
+        assert_nothing_more(&reader, &writer);
+        assert!(transports == DDS || writer.dds_data_written() == 0, "DDS carries a copy");
     }
 }
 

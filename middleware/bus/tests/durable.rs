@@ -87,7 +87,8 @@ fn drain(reader: &Reader<Temperature>) -> Vec<f64> {
     std::iter::from_fn(|| reader.take().unwrap()).map(|sample| sample.data.celsius).collect()
 }
 
-/// What comes until `last` does, and shortly after.
+/// Returns what comes until `last` does, and shortly after: a duplicate from a service is not
+/// ordered with the samples of a writer.
 fn up_to(reader: &Reader<Temperature>, last: f64) -> Vec<f64> {
     let mut got = Vec::new();
     until("the last sample", || {

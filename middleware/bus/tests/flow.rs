@@ -36,10 +36,10 @@ fn burst(transports: Transports) {
         taken.store(got.len() as u32, Ordering::Relaxed);
         got.len() >= COUNT as usize
     });
-    let _writer = feeder.join().unwrap();
+    let writer = feeder.join().unwrap();
     assert!(got.iter().enumerate().all(|(i, sample)| word(sample, 0) == i as u32));
-    settle();
-    assert_eq!((reader.take().unwrap(), reader.lost()), (None, 0), "{transports:?}");
+    assert_nothing_more(&reader, &writer);
+    assert_eq!(reader.lost(), 0, "{transports:?}");
 }
 
 #[test]

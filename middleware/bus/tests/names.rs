@@ -43,14 +43,15 @@ fn every_name_has_a_topic_of_its_own(transports: Transports) {
             !got.is_empty()
         });
         assert_eq!(word(&got[0], 0), i as u32, "{name}");
+        assert_eq!(got.len(), 1, "{name} got the sample of another topic");
     }
-    settle();
-    for (name, reader, _) in &pairs {
-        assert_eq!(reader.take().unwrap(), None, "{name} got the sample of another topic");
+    for (_, reader, writer) in &pairs {
+        assert_nothing_more(reader, writer);
     }
-    let listed = there.topics();
     for (name, ..) in &pairs {
-        assert!(listed.iter().any(|topic| topic.name == *name), "{name} is not listed");
+        until(&format!("{name} to be listed"), || {
+            there.topics().iter().any(|topic| topic.name == *name)
+        });
     }
 }
 

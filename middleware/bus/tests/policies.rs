@@ -59,9 +59,12 @@ fn late_joiners_get_no_expired_history() {
         let mut got = Vec::new();
         until("history", || {
             got.extend(taken(&reader));
-            !got.is_empty()
+            got.iter().any(|(point, _)| point == "young")
         });
-        settle();
+        // On one transport, the old sample would have come first.
+        if transports == BOTH {
+            settle();
+        }
         got.extend(taken(&reader));
         assert_eq!(got, [("young".to_owned(), 2.0)], "{transports:?}");
     }

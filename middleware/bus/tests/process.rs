@@ -47,6 +47,7 @@ fn receive(transports: &str) {
             .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
             .stdout(Stdio::null()),
     );
+    // Each sample shows that the one before it came only once.
     for i in 0..COUNT {
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample of the other process");
         assert_eq!(sample.data.celsius, f64::from(i));
@@ -54,7 +55,6 @@ fn receive(transports: &str) {
             assert_eq!(&*sample.info.point, "other/process");
         }
     }
-    settle();
     assert!(reader.take().unwrap().is_none());
     assert_eq!(reader.lost(), 0);
     drop(reader);

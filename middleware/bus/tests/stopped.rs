@@ -1,7 +1,7 @@
 //! A process that is stopped and resumed: this test runs its own binary again as that process.
 
 use crate::common::*;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use tidewire_bus::Participant;
 use tidewire_types::sensor::Temperature;
 
@@ -39,7 +39,8 @@ fn a_resumed_process_keeps_reading_and_writing() {
         let back = reader.recv_timeout(TIMEOUT).unwrap().expect("an answer");
         assert_eq!(back.data, sent, "after {round} stops");
         kill_process(Pid::from_child(&other.0), Signal::STOP).unwrap();
-        std::thread::sleep(std::time::Duration::from_millis(100));
+        // `kill` returns before the threads have stopped.
+        waitpid(Some(Pid::from_child(&other.0)), WaitOptions::UNTRACED).unwrap();
         kill_process(Pid::from_child(&other.0), Signal::CONT).unwrap();
     }
 }

@@ -113,6 +113,7 @@ fn exchange(bus: &Participant, mut other: KillOnDrop) {
     let topics = bus.topics();
     let theirs = topics.iter().flat_map(|topic| topic.writers.iter().chain(&topic.readers));
     assert!(theirs.filter(|endpoint| !endpoint.own).all(|endpoint| !endpoint.local));
+    // Each answer shows that the one before it came only once.
     for celsius in [1.0, 2.0, 3.0, -1.0] {
         let sent = Temperature { point: "p".into(), celsius };
         writer.write(&sent).unwrap();
@@ -120,7 +121,6 @@ fn exchange(bus: &Participant, mut other: KillOnDrop) {
         assert_eq!(back.data, sent);
     }
     assert!(writer.dds_data_written() >= 4);
-    settle();
     assert!(reader.take().unwrap().is_none());
     assert_eq!(reader.lost(), 0);
     drop(reader);

@@ -82,12 +82,13 @@ fn readers_of_single_fields_get_the_first_line() {
             assert_eq!(field.info.source_time, row.info.source_time);
         }
         // A row is counted after it was written.
-        wait("the row is counted", &mut || site.ingress.stats().topics().iter().any(|it| it.1 > 0));
         // The fields' writer is not counted, and costs nothing once its readers are gone.
         wait("the row is counted", &mut || {
             site.ingress.stats().topics() == [("cpu".to_owned(), 1, 0)]
         });
-        assert_eq!((writers(Row::TYPE_NAME), writers(Field::TYPE_NAME)), (1, 1));
+        wait("one writer of each type is listed", &mut || {
+            (writers(Row::TYPE_NAME), writers(Field::TYPE_NAME)) == (1, 1)
+        });
         drop(fields);
         wait("the fields' writer goes", &mut || writers(Field::TYPE_NAME) == 0);
 

@@ -29,7 +29,20 @@ pub fn join(domain: u16, name: &str, transports: Transports) -> Participant {
     Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
 }
 
-/// Waits long enough for samples in flight to arrive, before asserting that no more do.
+/// Asserts that `reader` has taken all that `writer` has sent: a sample written now is its next one.
+#[track_caller]
+pub fn assert_nothing_more(reader: &RawReader, writer: &RawWriter) {
+    let marker = payload(&[u32::MAX, u32::MAX]);
+    writer.write(&marker, tidewire_bus::now_ns(), None).unwrap();
+    let next = reader.recv_timeout(TIMEOUT).unwrap().expect("the marker");
+    assert_eq!(next.payload, marker, "a sample too many on {}", reader.topic());
+}
+
+/// Gives samples and discovery data in flight time to arrive.
+///
+/// Prefer a later sample, as in [`assert_nothing_more`]. This is for cases in which that proves
+/// nothing: the unwanted sample would come by another route, the reader matches no writer, or it
+/// must not take meanwhile.
 pub fn settle() {
     std::thread::sleep(Duration::from_millis(300));
 }

@@ -49,7 +49,7 @@ pub fn best_effort(c: &Combination<'_>) -> Found {
 pub fn keep_all(c: &Combination<'_>) -> Found {
     let (writer, reader) = c.matched("all", &everything(), &everything()).unwrap();
     (1..=200).for_each(|value| writer.put(0, value));
-    settle();
+    writer.is_acknowledged();
     assert_eq!(reader.up_to(200), (1..=200).collect::<Vec<_>>());
     Found::kept()
 }
@@ -232,15 +232,16 @@ pub fn shared(c: &Combination<'_>) -> Found {
     second.put(1, 2);
     second.is_acknowledged();
     first.put(1, 3);
+    // A duplicate would come before the last sample of its writer.
+    first.put(1, 4);
+    second.put(1, 5);
     let mut got = Vec::new();
-    until("all three", || {
+    until("the last sample of each", || {
         got.extend(reader.drain().iter().map(|it| it.value));
-        got.len() >= 3
+        got.contains(&4) && got.contains(&5)
     });
-    settle();
-    got.extend(reader.drain().iter().map(|it| it.value));
     got.sort_unstable();
-    assert_eq!(got, [1, 2, 3]);
+    assert_eq!(got, [1, 2, 3, 4, 5]);
     Found::kept()
 }
 

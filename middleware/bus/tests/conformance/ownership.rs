@@ -6,15 +6,24 @@ use tidewire_qos::support::Support;
 
 use crate::common::{everything, settle, until};
 use crate::conformance::cases::Found;
-use crate::conformance::harness::{Combination, R};
+use crate::conformance::harness::{Combination, R, W};
 
 fn exclusively(strength: i32) -> Qos {
     Qos { ownership: Ownership::Exclusive, ownership_strength: strength, ..everything() }
 }
 
-fn values(reader: &R) -> Vec<u32> {
-    settle();
-    reader.drain().iter().map(|it| it.value).collect()
+/// Writes to instance 1, which a stronger writer owns, and asserts that nothing is delivered.
+fn assert_not_heard(c: &Combination<'_>, weak: &W, reader: &R) {
+    weak.put(1, 100);
+    if c.keyed {
+        weak.put(2, 101);
+        assert_eq!(reader.up_to(101), [101], "only another instance has another owner");
+    } else {
+        // The topic has one instance, so no later sample of this writer can arrive.
+        weak.is_acknowledged();
+        settle();
+        assert_eq!(reader.drain(), [], "the weaker is not heard");
+    }
 }
 
 /// Readers that cannot distinguish instances are refused.
@@ -40,12 +49,7 @@ pub fn exclusive(c: &Combination<'_>) -> Found {
     assert_eq!(reader.up_to(1), [1], "no stronger writer has written");
     strong.put(1, 2);
     assert_eq!(reader.up_to(2), [2], "the stronger takes over");
-    weak.put(1, 3);
-    assert_eq!(values(&reader), [0; 0], "the weaker is not heard");
-    if c.keyed {
-        weak.put(2, 4);
-        assert_eq!(reader.up_to(4), [4], "another instance has another owner");
-    }
+    assert_not_heard(c, &weak, &reader);
     assert_eq!(reader.lost(), 0);
     of_the_last(c);
     Found::kept()
@@ -63,11 +67,13 @@ fn of_the_last(c: &Combination<'_>) {
     settle();
     weak.put(1, 2);
     weak.is_acknowledged();
-    assert_eq!(values(&reader), [1]);
+    settle();
+    assert_eq!(reader.up_to(1), [1]);
     strong.put(1, 3);
     strong.put(1, 4);
     strong.is_acknowledged();
-    assert_eq!(values(&reader), [4], "the owner's own do");
+    settle();
+    assert_eq!(reader.up_to(4), [4], "the owner's own do");
 }
 
 /// When the strongest goes, the next takes over.
@@ -81,11 +87,11 @@ pub fn hand_over(c: &Combination<'_>) -> Found {
     reader.meets(2);
     strong.put(1, 1);
     assert_eq!(reader.up_to(1), [1]);
-    weak.put(1, 2);
-    assert_eq!(values(&reader), [0; 0]);
+    assert_not_heard(c, &weak, &reader);
     if c.keyed && c.is_shm() {
         strong.end(1, false).unwrap();
-        assert_eq!(values(&reader).len(), 1, "the end");
+        until("the end", || reader.next().is_some());
+        assert_eq!(reader.drain(), []);
         weak.put(1, 3);
         assert_eq!(reader.up_to(3), [3], "the owner has left the instance");
         strong.put(1, 4);

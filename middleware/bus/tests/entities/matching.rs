@@ -18,6 +18,7 @@ fn a_match_counts_once() {
         let writer = a.raw_writer(&topic, &qos).unwrap();
         writer.wait_for_readers(1, TIMEOUT).unwrap();
         reader.wait_for_writers(1, TIMEOUT).unwrap();
+        until("the status", || reader.status_changes().contains(StatusMask::LIVELINESS_CHANGED));
         // The other transport may report it later.
         settle();
         let one = |last| Matched {

@@ -143,13 +143,16 @@ pub fn next(reader: &RawReader) -> Sample {
 /// Opens a topic with a first sample and waits for a reader of it.
 pub fn matched(site: &Site, client: &mut Client) -> RawReader {
     let reader = site.reader("temperature", Temperature::TYPE_NAME, true);
-    loop {
-        client.send(&temperature_frame(0, &temperature("first", 0.0)));
+    let mut last_sent = 0.0;
+    let mut sample = tidewire_skip::poll(TIMEOUT, Duration::ZERO, "a match", || {
+        last_sent += 1.0;
+        client.send(&temperature_frame(0, &temperature("first", last_sent)));
         assert_eq!(client.reply().1, 0);
-        if reader.recv_timeout(Duration::from_millis(50)).unwrap().is_some() {
-            // Whatever was written before the match is gone, whatever after it has come.
-            while reader.recv_timeout(Duration::from_millis(20)).unwrap().is_some() {}
-            return reader;
-        }
+        reader.recv_timeout(Duration::from_millis(50)).unwrap()
+    });
+    // Once a sample has arrived, all later ones do. None of them must be left for the test.
+    while Temperature::decode(&sample.payload).unwrap().celsius < last_sent {
+        sample = next(&reader);
     }
+    reader
 }
