@@ -111,11 +111,9 @@ fn each_sample_is_recorded_exactly_once_across_failovers() {
             retry_write(WRITE_TIMEOUT, || lines.write(&row));
             sleep(Duration::from_millis(5));
         }
-        // A recorder that was down may still be catching up.
-        sleep(Duration::from_secs(2));
-        count
+        (count, (numbers, lines, bus))
     };
-    let count = std::thread::scope(|scope| {
+    let (count, writers) = std::thread::scope(|scope| {
         let end = StopOnDrop(&stop);
         let host = hosts.as_ref().map(|hosts| &hosts.left);
         let writer = scope.spawn(move || match host {
@@ -149,13 +147,20 @@ fn each_sample_is_recorded_exactly_once_across_failovers() {
         drop(end);
         writer.join().unwrap()
     });
+    // A recorder that was down may still be catching up, so the writers stay until all is stored.
+    let topics = [("numbers", "celsius", count), ("lines", "value", count / 10)];
+    for (topic, field, count) in topics {
+        until("the last sample is stored", || {
+            recorders[0].has(topic, field).is_some_and(|[.., highest]| highest == count - 1)
+        });
+    }
+    drop(writers);
     // The last one gets a new disk.
     recorders[2].child = None;
     fs::remove_dir_all(&recorders[2].dir).unwrap();
     recorders[2].start();
     for recorder in &recorders {
-        for (topic, field, count) in [("numbers", "celsius", count), ("lines", "value", count / 10)]
-        {
+        for (topic, field, count) in topics {
             let mut last = None;
             until("every sample is there", || {
                 last = recorder.has(topic, field);

@@ -6,11 +6,18 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use tidewire_skip::poll;
 use tidewire_store::StoreReader;
 use tidewire_tests::{Child, CommandOutput, Namespace, Peer, Server, binary, cli, text, tidewire};
 
 /// Of `launch/demo.yaml`.
 const DOMAINS: [&str; 2] = ["42", "43"];
+
+/// The demo has many processes, which take long on a loaded machine.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// More frequent queries would take CPU time from the detector.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Graphs share the demo's two DDS domains, so they run one at a time. The lock is held until the file is dropped.
 fn lock_demo() -> std::fs::File {
@@ -140,14 +147,9 @@ fn samples(dir: &Path) -> u64 {
 }
 
 fn wait_for_samples(out: &Path) -> PathBuf {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        if let Some(dir) = recordings(out).into_iter().find(|dir| samples(dir) > 5_000) {
-            return dir;
-        }
-        assert!(Instant::now() < deadline, "nothing was recorded");
-        std::thread::sleep(Duration::from_millis(200));
-    }
+    poll(PATIENCE, POLL_INTERVAL, "samples are recorded", || {
+        recordings(out).into_iter().find(|dir| samples(dir) > 5_000)
+    })
 }
 
 /// The recorder among the descendants of the launcher, by its command line.
@@ -172,11 +174,16 @@ fn recorder_of(dir: &Path) -> rustix::process::Pid {
 fn a_killed_recorder_restarts_and_loses_nothing_it_acknowledged() {
     let _lock = lock_demo();
     let scratch = tempfile::tempdir().unwrap();
-    let run = up(scratch.path(), &["--for", "20s"]);
+    let run = up(scratch.path(), &["--for", "0"]);
     let dir = wait_for_samples(scratch.path());
     let victim = recorder_of(&dir);
     let before = samples(&dir);
     rustix::process::kill_process(victim, rustix::process::Signal::KILL).unwrap();
+    let at_kill = samples(&dir);
+    poll(PATIENCE, POLL_INTERVAL, "the recording continues", || {
+        (samples(&dir) > at_kill.max(before) + 5_000).then_some(())
+    });
+    run.0.signal(libc::SIGINT);
     let (report, _) = report(run, Duration::from_secs(120));
     cli(&["verify", text(&dir)]).succeeds();
     let after = samples(&dir);

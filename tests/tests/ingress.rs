@@ -156,15 +156,20 @@ fn the_sample_counts_of_a_launched_ingress_match() {
     let output = dir.path().join("run");
     let file = text(&file);
     cli(&["check", file]).succeeds();
-    let printed = cli(&["up", file, "--for", "6s", "--json", "-o", text(&output)]).succeeds();
-    let last = printed.out.lines().last().unwrap_or_default();
-    let summary: Value =
-        serde_json::from_str(last).or_else(|_| serde_json::from_str(&printed.out)).unwrap();
+    let mut launcher =
+        Child::spawn(&mut tidewire(&["up", file, "--for", "0", "--json", "-o", text(&output)]));
+    let recording = output.join("plant");
+    until("all lines are recorded", || {
+        let sql = r#"SELECT count(*) AS n FROM "north/level""#;
+        let printed = cli(&["query", "-d", text(&recording), "--json", sql]);
+        printed.code == Some(0) && printed.json()[0]["n"].as_u64() >= Some(500)
+    });
+    let summary = launcher.finish(libc::SIGINT);
     let topics = summary["topics"].as_array().unwrap();
     let level =
         topics.iter().find(|topic| topic["topic"] == "north/level").expect("under its namespace");
     for column in ["written", "received", "recorded", "queried"] {
-        assert_eq!(level[column], 500, "{printed}");
+        assert_eq!(level[column], 500, "{summary}");
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
@@ -63,8 +62,6 @@ fn every_acknowledged_row_survives_a_kill() {
         }
         until("writes are acknowledged", || acknowledged.load(Ordering::Relaxed) > 300);
         server.process.signal(libc::SIGKILL);
-        // From now on the kernel refuses the clients' connections.
-        std::thread::sleep(Duration::from_millis(100));
         stop.store(true, Ordering::Relaxed);
     });
     let acknowledged = acknowledged.into_inner();

@@ -157,7 +157,8 @@ fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
     }
     // The new writers' own readers are created once their QoS is discovered.
     until_stats(&recorder, "three writers", |stats| stats.topics[0].writers == 3);
-    std::thread::sleep(Duration::from_millis(300));
+    // It also matches the reader for BEST_EFFORT writers, which does not record its samples.
+    strict.wait_for_readers(2, TIMEOUT).unwrap();
     for i in 0..50 {
         for (writer, point) in [(&early, "early"), (&strict, "strict"), (&loose, "loose")] {
             writer.write(&Temperature { point: point.into(), celsius: f64::from(i) }).unwrap();

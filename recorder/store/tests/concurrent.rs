@@ -46,7 +46,7 @@ fn a_reader_beside_a_writer_sees_monotone_exact_counts() {
         scope.spawn(|| {
             let begun = Instant::now();
             let mut i = 0u64;
-            while begun.elapsed() < Duration::from_secs(2) {
+            while begun.elapsed() < Duration::from_secs(2) || i <= 1000 {
                 i += 1;
                 let point = ["p", "q", "r"][i as usize % 3];
                 let s = sample(point, i as i64 * 10_000_000, i, &i.to_le_bytes());

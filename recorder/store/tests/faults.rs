@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use tidewire_skip::until;
 use tidewire_store::files::{Files, LogFile, OsFiles};
 use tidewire_store::{Store, StoreError, StoreOptions, StoreReader, TopicId, TopicMeta, verify};
 
@@ -156,9 +157,7 @@ impl Fixture {
 
     /// Waits until appends are taken again.
     fn append_until_taken(&mut self) {
-        while self.append().is_err() {
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        until("an append to be taken", || self.append().is_ok());
     }
 
     fn found(&self) -> Vec<u64> {
@@ -327,9 +326,7 @@ fn a_file_that_cannot_be_made_leaves_its_samples_in_the_journal() {
     let error = fixture.store.seal().unwrap_err();
     assert!(error.to_string().contains("parts"), "{error}");
     std::fs::remove_file(fixture.dir.path().join("parts")).unwrap();
-    while fixture.store.seal().is_err() {
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    until("the file to be written", || fixture.store.seal().is_ok());
     assert_eq!(fixture.found(), fixture.all());
     let reader = StoreReader::open(fixture.dir.path()).unwrap();
     assert_eq!(reader.topics()[0].samples, 200);
@@ -386,9 +383,9 @@ fn rows_wait_for_a_full_disk_and_none_is_lost() {
         refused += 1;
         faults.capacity.store(u64::MAX, Ordering::SeqCst);
         // A refused row may have been accepted: writing it again changes nothing.
-        while write_row(store, next).and_then(|seq| store.wait(seq)).is_err() {
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        until("the row to be stored", || {
+            write_row(store, next).and_then(|seq| store.wait(seq)).is_ok()
+        });
         next += 1;
         store.seal().unwrap();
     }

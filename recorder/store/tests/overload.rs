@@ -221,12 +221,7 @@ fn a_reopened_store_compresses_deferred_samples_by_itself_and_only_once() {
 
     let store = Store::open(dir.path(), lazy()).unwrap();
     let is_done = || store.deferred_compression().done_bytes == deferred_bytes;
-    for _ in 0..6000 {
-        if !is_done() {
-            std::thread::sleep(Duration::from_millis(10));
-        }
-    }
-    assert!(is_done());
+    tidewire_skip::until_within(Duration::from_secs(60), "the compression", is_done);
     store.close().unwrap();
 
     let (store, _) = open(dir.path(), &Arc::default());

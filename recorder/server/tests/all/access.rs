@@ -1,13 +1,13 @@
 //! Authentication and authorization.
 
 use std::process::Command;
-use std::thread::sleep;
 use std::time::Duration;
 
 use crate::import::{CSV, mcap};
 use crate::support::{HttpResponse, TestServer, curl, run};
 use tidewire_server::tokens::{Scope, Tokens};
 use tidewire_server::{ServerOptions, TlsFiles};
+use tidewire_skip::poll;
 use tidewire_store::{StoreOptions, TopicMeta};
 
 /// What a local proxy adds for a remote client.
@@ -20,10 +20,7 @@ fn from_afar(db: &TestServer, more: &[&str], path: &str) -> HttpResponse {
 fn token(db: &TestServer, name: &str, read: &[&str], write: &[&str]) -> String {
     let all = |patterns: &[&str]| patterns.iter().map(|pattern| (*pattern).to_owned()).collect();
     let scope = Scope { read: all(read), write: all(write), admin: false };
-    let text = Tokens::of(db.dir.path()).add(name, scope).unwrap();
-    // The server looks once a second.
-    sleep(Duration::from_millis(1100));
-    text
+    Tokens::of(db.dir.path()).add(name, scope).unwrap()
 }
 
 #[test]
@@ -53,7 +50,6 @@ fn other_machines_need_a_token() {
     assert_eq!(from_afar(&db, &[], &parameter).status, 200);
 
     assert!(Tokens::of(db.dir.path()).revoke("grafana").unwrap());
-    sleep(Duration::from_millis(1100));
     // Also for local clients: a token that is sent is checked.
     let response = curl(&["-H", &ways[0], &db.url("/query?q=SHOW+MEASUREMENTS")], b"");
     response.assert_error(401, "revoked");
@@ -215,7 +211,10 @@ fn https_takes_a_new_certificate_without_a_restart() {
     plain.assert_error(400, "write https://");
 
     certificate(files.path(), "second");
-    sleep(Duration::from_millis(1100));
+    poll(Duration::from_secs(30), Duration::from_millis(100), "the new certificate", || {
+        let verified = Command::new("curl").arg("--cacert").arg(&cert).arg(&url).output().unwrap();
+        verified.status.success().then_some(())
+    });
     assert_eq!(run_query().status, 204, "it is known by the new one");
 
     let wrong = TlsFiles { certificate: key, key: cert };
