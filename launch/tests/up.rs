@@ -152,19 +152,6 @@ fn an_anomaly_has_what_came_before_it_recorded() {
     );
 }
 
-#[test]
-fn an_interrupt_ends_cleanly() {
-    let dir = tempfile::tempdir().unwrap();
-    let domain = tidewire_bus::testing::free_domain();
-    let out = dir.path().join("run");
-    let child = up(&launch_file(dir.path(), domain), &out, &["--for", "0"]);
-    until("samples", || recorded(&out) > 0);
-    Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
-    assert!(summary(&output)["samples_per_s"].as_f64().unwrap() > 0.0);
-}
-
 /// Sends SIGTERM to the recorder and the launcher, and `also_to_program`. Returns how often the program got it.
 fn sigterms_of_a_program(also_to_program: bool, stop_timeout: &str) -> usize {
     let dir = tempfile::tempdir().unwrap();

@@ -91,40 +91,36 @@ fn residue() -> Vec<PathBuf> {
 }
 
 #[test]
-fn sample_counts_match_exactly() {
-    let _lock = lock_demo();
-    let scratch = tempfile::tempdir().unwrap();
-    let run = up(scratch.path(), &["--for", "20s"]);
-    let (report, ok) = report(run, Duration::from_secs(120));
-    let total = assert_counts_match(&report);
-    assert!(ok, "{report}");
-    let rate = report["samples_per_s"].as_f64().expect("samples_per_s");
-    // The rate depends on the machine, but far fewer samples would mean a stalled source.
-    assert!(total > 10_000, "the sources run: {total} samples, {rate}/s");
-    assert!(report["bytes_per_sample"].as_f64().expect("bytes_per_sample") > 0.0);
-    for key in ["injected", "found", "missed", "false"] {
-        assert!(report["anomalies"][key].is_u64(), "{key} in {report}");
-    }
-    let plant = scratch.path().join("plant");
-    let sql = "SELECT text FROM incident_explanation WHERE point = 'plant/arm1'";
-    let said = cli(&["query", "-d", text(&plant), "--format", "csv", sql]).succeeds().out;
-    assert!(said.contains("effort[2] is ") && said.contains(" N*m below what "), "{said}");
-}
-
-#[test]
-fn an_interrupt_ends_the_graph_cleanly_and_leaves_nothing_behind() {
+fn sample_counts_match_exactly_and_an_interrupt_leaves_nothing_behind() {
     let _lock = lock_demo();
     let before = residue();
     let scratch = tempfile::tempdir().unwrap();
     let run = up(scratch.path(), &["--for", "0"]);
-    wait_for_samples(scratch.path());
+    wait_for_explanation(&scratch.path().join("plant"));
     assert!(residue().len() > before.len(), "the demo is not in {DOMAINS:?}");
     run.0.signal(libc::SIGINT);
     let (report, ok) = report(run, Duration::from_secs(60));
-    assert_counts_match(&report);
+    let total = assert_counts_match(&report);
     assert!(ok, "{report}");
+    let rate = report["samples_per_s"].as_f64().expect("samples_per_s");
+    // The rate depends on the machine, but far fewer samples would mean a stalled source.
+    assert!(total > 10_000 && rate > 0.0, "the sources run: {total} samples, {rate}/s");
+    assert!(report["bytes_per_sample"].as_f64().expect("bytes_per_sample") > 0.0);
+    for key in ["injected", "found", "missed", "false"] {
+        assert!(report["anomalies"][key].is_u64(), "{key} in {report}");
+    }
     let left: Vec<_> = residue().into_iter().filter(|path| !before.contains(path)).collect();
     assert!(left.is_empty(), "left behind: {left:?}");
+}
+
+/// Waits until the detector has explained the collision of the robot arm.
+fn wait_for_explanation(plant: &Path) {
+    let sql = "SELECT text FROM incident_explanation WHERE point = 'plant/arm1'";
+    poll(PATIENCE, POLL_INTERVAL, "the collision is explained", || {
+        let said = cli(&["query", "-d", text(plant), "--format", "csv", sql]).out;
+        print!("{said}");
+        (said.contains("effort[2] is ") && said.contains(" N*m below what ")).then_some(())
+    });
 }
 
 fn recordings(out: &Path) -> Vec<PathBuf> {

@@ -67,7 +67,13 @@ fn valve_key(sample: &str) -> String {
     sample[8..40].to_owned()
 }
 
-fn round_trip(ty: &str, topic: &str, types: Option<&Path>, key: impl Fn(&str) -> String) {
+/// Returns the folder that holds `recording`.
+fn round_trip(
+    ty: &str,
+    topic: &str,
+    types: Option<&Path>,
+    key: impl Fn(&str) -> String,
+) -> tempfile::TempDir {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
     let sent = record_from_cyclone(ty, topic, &dir, types);
@@ -77,6 +83,7 @@ fn round_trip(ty: &str, topic: &str, types: Option<&Path>, key: impl Fn(&str) ->
     cli(&["verify", text(&dir)]).succeeds();
     let played = replay_to_cyclone(ty, topic, &dir);
     assert_eq!(by_instance(&played, &key), by_instance(&sent, &key), "replayed bytes differ");
+    scratch
 }
 
 #[test]
@@ -85,22 +92,15 @@ fn a_keyed_topic_of_an_unknown_type_is_recorded_and_replayed_byte_for_byte() {
 }
 
 #[test]
-fn a_keyed_topic_of_a_known_type_is_recorded_and_replayed_byte_for_byte() {
-    let types = root().join("tests/interop/works.idl");
-    round_trip("Valve", "works/valve", Some(&types), valve_key);
-}
-
-#[test]
 fn a_topic_without_key_is_recorded_and_replayed_byte_for_byte() {
     round_trip("Tick", "works/tick", None, |_| String::new());
 }
 
 #[test]
-fn sql_sees_the_fields_of_a_type_given_as_idl() {
-    let scratch = tempfile::tempdir().unwrap();
-    let dir = scratch.path().join("recording");
+fn a_keyed_topic_of_a_known_type_is_replayed_byte_for_byte_and_has_its_fields_in_sql() {
     let types = root().join("tests/interop/works.idl");
-    record_from_cyclone("Valve", "works/valve", &dir, Some(&types));
+    let scratch = round_trip("Valve", "works/valve", Some(&types), valve_key);
+    let dir = scratch.path().join("recording");
     let sql = "SELECT line, count(*) AS n, max(position) AS top FROM \"works/valve\" \
                WHERE position IS NOT NULL GROUP BY line ORDER BY line";
     let rows = query(&dir, sql);

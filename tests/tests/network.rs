@@ -65,12 +65,6 @@ fn multicast_discovery_and_large_samples_cross_an_unimpaired_link() {
 }
 
 #[test]
-fn nothing_is_lost_at_1_percent_packet_loss() {
-    let seen = both_ways(impairment(1.0, 0.0, 0.0), interop::participant, &LOADS);
-    assert!(seen.is_none_or(|(lost, _)| lost > 0), "{seen:?}");
-}
-
-#[test]
 fn nothing_is_lost_at_5_percent_packet_loss() {
     let seen = both_ways(impairment(5.0, 0.0, 0.0), interop::participant, &LOADS);
     assert!(seen.is_none_or(|(lost, _)| lost > 0), "{seen:?}");

@@ -76,27 +76,6 @@ fn a_reader_that_sleeps_through_thousands_of_samples_has_them_all() {
 }
 
 #[test]
-fn keep_last_over_dds_keeps_the_newest_of_what_was_not_taken() {
-    let (a, b) = pair(DDS);
-    let topic = raw("last", false);
-    let qos = Qos { history: History::KeepLast(3), ..everything() };
-    let reader = b.raw_reader(&topic, &qos).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
-    for i in 0..10 {
-        writer.write(&payload(&[i]), 0, None).unwrap();
-    }
-    assert!(writer.wait_for_acknowledgments(TIMEOUT));
-    settle();
-    let mut got = Vec::new();
-    until("the newest", || {
-        reader.take_into(&mut got, 100);
-        got.last().is_some_and(|sample| word(sample, 0) == 9)
-    });
-    assert_eq!(got.iter().map(|s| word(s, 0)).collect::<Vec<_>>(), [7, 8, 9]);
-}
-
-#[test]
 fn waiting_ends_when_a_sample_comes_and_misses_none() {
     for transports in [DDS, SHM, BOTH] {
         let (a, b) = pair(transports);

@@ -88,11 +88,6 @@ fn exchange_under(offset: u32, from: &[(&str, &str)]) {
 }
 
 #[test]
-fn two_with_certificates_exchange_samples() {
-    exchange_under(70, &[]);
-}
-
-#[test]
 fn samples_are_exchanged_under_every_protection_kind() {
     exchange_under(71, &[("rtps_protection_kind", "ENCRYPT")]);
     exchange_under(72, &[("metadata_protection_kind", "NONE")]);
@@ -108,7 +103,7 @@ fn samples_are_exchanged_under_every_protection_kind() {
 }
 
 #[test]
-fn without_a_certificate_nothing_is_exchanged() {
+fn samples_are_exchanged_with_a_certificate_and_not_without() {
     let program = ChildProgram::new(other::run);
     let keys = Keys::new(&["us", "them"]);
     let domain = domain(75);
