@@ -106,3 +106,33 @@ fn difference(entries: &[Entry], others: &[Entry]) -> Vec<Entry> {
     let numbers: HashSet<u64> = others.iter().map(|entry| entry.number).collect();
     entries.iter().filter(|entry| !numbers.contains(&entry.number)).copied().collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::Store;
+    use crate::base::INDEX;
+
+    #[test]
+    fn the_files_of_a_failed_commit_stay_until_another_commit_succeeds() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open_without_maintenance(dir.path()).unwrap();
+        let shared = &store.shared;
+        let entry = shared.write_file(Kind::Samples, 1, 1, (0, 0), b"samples").unwrap();
+
+        // An unconfirmed index is read before the next commit, which fails while it is away.
+        let index = dir.path().join(INDEX);
+        let away = dir.path().join("away");
+        shared.index.lock().unconfirmed = Some(Vec::new());
+        fs::rename(&index, &away).unwrap();
+        shared.replace_files(&[], vec![entry]).unwrap_err();
+        fs::rename(&away, &index).unwrap();
+
+        shared.discard_files(&[entry]);
+        assert!(entry.path(dir.path()).exists());
+        shared.confirm_index().unwrap();
+        assert!(!entry.path(dir.path()).exists());
+    }
+}
