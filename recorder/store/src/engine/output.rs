@@ -170,8 +170,23 @@ impl Shared {
         Ok(dir)
     }
 
-    /// Removes files that are not listed.
+    /// Removes new files after a failure. The caller must not hold the lock of the index.
+    ///
+    /// Those of a failed commit stay, since the index on disk may list them. The next successful
+    /// commit removes them.
     pub fn discard_files(&self, entries: &[Entry]) {
+        if entries.is_empty() {
+            return;
+        }
+        let mut unlisted = entries.to_vec();
+        if let Some(unconfirmed) = &self.index.lock().unconfirmed {
+            unlisted.retain(|entry| !unconfirmed.contains(entry));
+        }
+        self.remove_unlisted_files(&unlisted);
+    }
+
+    /// Removes files that the index on disk certainly does not list.
+    pub(super) fn remove_unlisted_files(&self, entries: &[Entry]) {
         for entry in entries {
             self.state.lock().deferred.remove(entry.number);
             // If this fails too, the next opening removes the file.

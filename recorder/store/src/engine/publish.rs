@@ -38,12 +38,12 @@ impl Shared {
             index.unconfirmed.get_or_insert_default().extend(added);
             return Err(error);
         }
-        self.discard_files(&index.unconfirmed.take().unwrap_or_default());
+        self.remove_unlisted_files(&index.unconfirmed.take().unwrap_or_default());
 
         // Sample files can go at once: readers hold them open, or find their blocks again.
         let mut unlisted = difference(&old_files, &index.listing.parts);
         unlisted.retain(|entry| entry.kind == Kind::Samples);
-        self.discard_files(&unlisted);
+        self.remove_unlisted_files(&unlisted);
 
         let mut state = self.state.lock();
         let old_parts = state.tables.parts.clone();
@@ -94,7 +94,7 @@ impl Shared {
 
     /// After a failed commit, checks with an empty one that the index works again. Files that
     /// cannot be listed would only fill the disk.
-    pub(super) fn confirm_index(&self) -> Result<(), StoreError> {
+    pub fn confirm_index(&self) -> Result<(), StoreError> {
         let has_failed = self.index.lock().unconfirmed.is_some();
         if has_failed { self.publish_listing(|_| {}) } else { Ok(()) }
     }

@@ -151,8 +151,11 @@ impl<'a> LoadWriter<'a> {
         if listed.is_err() {
             shared.discard_files(&entries);
         }
-        // If this fails, the next opening removes the marker.
-        let _ = std::fs::remove_file(marker);
+        // The files of a failed commit stay until the index works again, and need their marker.
+        if listed.is_ok() || shared.confirm_index().is_ok() {
+            // If this fails, the next opening removes the marker.
+            let _ = std::fs::remove_file(marker);
+        }
 
         self.bytes = 0;
         self.samples = 0;
