@@ -253,3 +253,54 @@ impl OpenSegment {
         walk.end
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::ops::RangeInclusive;
+
+    use super::*;
+    use crate::journal::record::put_sample;
+
+    /// Writes a segment of which each piece has two whole samples.
+    fn write_segment(dir: &Path, seqs: RangeInclusive<u64>) -> OpenSegment {
+        let first_seq = *seqs.start();
+        let mut bytes = segment::header(JOURNAL_MAGIC, first_seq, first_seq - 1).to_vec();
+        for seq in seqs {
+            let head = SampleHead {
+                seq,
+                series: 0,
+                source_time: 0,
+                reception_time: 0,
+                sequence: seq,
+                writer: Default::default(),
+                key: Default::default(),
+                state: Default::default(),
+            };
+            put_sample(&mut bytes, &head, &vec![0; PIECE_BYTES * 2 / 5]);
+        }
+        let path = segment::path(dir, first_seq);
+        std::fs::write(&path, bytes).unwrap();
+        let file = File::open(&path).unwrap();
+        OpenSegment { first_seq, path, file, inode: 0, offset: 0, last_seq: 0 }
+    }
+
+    fn read_seqs(segments: Vec<OpenSegment>) -> Vec<u64> {
+        let records = JournalFollower { segments, last_seq: 0 }.read(&mut Vec::new()).unwrap();
+        records.samples.iter().map(|sample| sample.head.seq).collect()
+    }
+
+    #[test]
+    fn a_long_commit_that_was_retried_is_read_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let failed = write_segment(dir.path(), 1..=4);
+        let retried = write_segment(dir.path(), 2..=4);
+        assert_eq!(read_seqs(vec![failed, retried]), [1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn a_segment_that_is_named_zero_hides_no_records() {
+        let dir = tempfile::tempdir().unwrap();
+        let misnamed = OpenSegment { first_seq: 0, ..write_segment(dir.path(), 1..=1) };
+        assert_eq!(read_seqs(vec![misnamed, write_segment(dir.path(), 2..=2)]), [1, 2]);
+    }
+}
