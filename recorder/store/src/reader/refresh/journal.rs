@@ -144,7 +144,9 @@ impl JournalFollower {
                 None => None,
             };
             let segment = &mut self.segments[i];
-            segment.last_seq = segment.last_seq.max(self.last_seq).max(segment.first_seq - 1);
+            // The first seq comes from the file's name, so it may be anything.
+            let before_segment = segment.first_seq.saturating_sub(1);
+            segment.last_seq = segment.last_seq.max(self.last_seq).max(before_segment);
             segment.read(next_follows, &mut records, problems)?;
             self.last_seq = self.last_seq.max(segment.last_seq);
         }
@@ -249,7 +251,8 @@ impl OpenSegment {
             let offset = self.offset + damage.offset;
             log_once(problems, Problem::journal(&self.path, &segment::Damage { offset, ..damage }));
         }
-        self.last_seq = walk.last_seq;
+        // The records of a failed commit do not count as read: the next segment repeats them.
+        self.last_seq = self.last_seq.max(walk.last_seq.min(last_valid_seq));
         walk.end
     }
 }
