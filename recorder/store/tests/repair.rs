@@ -7,13 +7,13 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use crate::common::folder::{copy, files, readable};
+use crate::common::folder::{copy, files, parts, readable};
 use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_skip::ChildProgram;
 use tidewire_store::repair::{RepairOptions, Repaired, repair};
-use tidewire_store::{Store, StoreError, StoreReader, verify};
+use tidewire_store::{Scan, Store, StoreError, StoreReader, TopicMeta, verify};
 
 const DIR: &str = "TIDEWIRE_REPAIR_VICTIM";
 const SAMPLES: u64 = 1200;
@@ -207,6 +207,42 @@ fn a_lost_type_is_found_again() {
     assert_eq!(readable(dir.path()).0, SAMPLES);
     let reader = StoreReader::open(dir.path()).unwrap();
     assert_eq!(reader.topics()[0].meta.descriptor, Some(vibration()));
+}
+
+/// Damages the first block of a topic by more than a checksum can correct.
+fn overwrite_first_block(dir: &Path, topic: &str) {
+    let reader = StoreReader::open(dir).unwrap();
+    let chunk = reader.scan(&Scan::topic(topic)).unwrap().next().unwrap().unwrap();
+    let header = chunk.header();
+    let is_block = |data: &[u8]| crc32fast::hash(data) == header.data_crc;
+    for file in parts(dir) {
+        let mut bytes = fs::read(&file).unwrap();
+        if let Some(start) = bytes.windows(header.data_len as usize).position(is_block) {
+            bytes[start..start + 8].fill(0x55);
+            fs::write(file, bytes).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_damaged_block_of_a_lost_type_costs_only_its_own_samples() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), lazy()).unwrap();
+    let typed = store.register_topic(&vibration_topic()).unwrap();
+    let raw = store.register_topic(&TopicMeta::raw("raw", "Raw")).unwrap();
+    for i in 0..100 {
+        for (topic, point) in [(typed, "a"), (typed, "b"), (raw, "c")] {
+            store.append(topic, &sample(point, i as i64, i, &vibration_payload(point, i))).unwrap();
+        }
+    }
+    store.close().unwrap();
+    overwrite_first_block(dir.path(), &vibration_topic().name);
+    overwrite_first_block(dir.path(), "raw");
+    fs::remove_file(dir.path().join("catalog.twl")).unwrap();
+
+    let blind = repair(dir.path(), &RepairOptions::default(), |_| {}).unwrap();
+    repair(dir.path(), &options(), |_| {}).unwrap();
+    assert_eq!(readable(dir.path()).0, 100, "{blind:#?}");
 }
 
 #[test]
