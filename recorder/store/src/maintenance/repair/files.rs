@@ -23,7 +23,7 @@ use super::{Damage, Repair};
 use crate::base::{PARTS, StoreError};
 use crate::files::{OsFiles, sync_names};
 use crate::index::{Entry, Kind};
-use crate::maintenance::verify::block::check_block;
+use crate::maintenance::verify::block::{check_block, check_block_checksum};
 use crate::rows::table_error;
 use crate::samples::{Encoding, SampleFile, image, salvage as salvage_samples};
 
@@ -178,9 +178,14 @@ impl Repair<'_> {
         let mut kept = Vec::new();
         for (position, block) in file.directory.blocks.iter().enumerate() {
             let plan = self.plan_of(block.series);
-            // Such a block is kept unchecked: it is readable once its type is known again.
+            // Such a block is kept undecoded: it is readable once its type is known again.
             let lacks_type = plan.is_none() && block.header.encoding == Encoding::Columnar;
-            if !lacks_type && let Err(fault) = check_block(&file, position, plan.as_ref()) {
+            let checked = if lacks_type {
+                check_block_checksum(&file, position)
+            } else {
+                check_block(&file, position, plan.as_ref())
+            };
+            if let Err(fault) = checked {
                 let damage = Damage::new(path, block.offset, fault.to_string());
                 lost.push(damage.losing_block(self.topic_name(block.series), &block.header));
             } else if output.is_some() {

@@ -5,6 +5,7 @@
 
 use tidewire_idl::InstanceState;
 
+use crate::base::StoreError;
 use crate::samples::block::decode::{self, Decoded};
 use crate::samples::{BlockHeader, Plan, SampleFile};
 use crate::v1::BlockKey;
@@ -34,11 +35,19 @@ pub fn check_block(
     position: usize,
     plan: Option<&Plan>,
 ) -> Result<u64, BlockFault> {
-    let samples = file.rows(position, plan).map_err(|error| {
-        let (_offset, what) = error.into_damage();
-        BlockFault::Unreadable(what)
-    })?;
+    let samples = file.rows(position, plan).map_err(unreadable)?;
     compare_with_header(&file.directory.blocks[position].header, &samples)
+}
+
+/// Checks only the checksum of a block in a sample file, which needs no type.
+pub fn check_block_checksum(file: &SampleFile, position: usize) -> Result<u64, BlockFault> {
+    let block = file.copy(position).map_err(unreadable)?;
+    Ok(block.header.count.into())
+}
+
+fn unreadable(error: StoreError) -> BlockFault {
+    let (_offset, what) = error.into_damage();
+    BlockFault::Unreadable(what)
 }
 
 /// Checks a block that is in memory.
