@@ -408,4 +408,14 @@ mod tests {
         let error = own.check_compatible(&old).unwrap_err();
         assert!(error.to_string().contains("upgrade the older one"));
     }
+
+    #[test]
+    fn members_do_not_use_up_the_warnings_about_other_clusters() {
+        let own = handshaker(Some("c"), "s");
+        for member in 0..MAX_FOREIGN_PEERS {
+            own.note_caller(&format!("member{member}"), false);
+        }
+        own.note_caller("stranger", true);
+        assert_eq!(*own.foreign_peers.lock(), HashSet::from(["stranger".to_owned()]));
+    }
 }
