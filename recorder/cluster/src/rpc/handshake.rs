@@ -57,7 +57,7 @@ pub struct Handshaker {
     pub tls: Option<super::Tls>,
     /// The members that have restarted at another address than the committed one, by node id.
     pub address_changes: Mutex<HashMap<u64, AddressChange>>,
-    /// The names of the first callers, so that one from another cluster is logged only once.
+    /// The names of the first callers from other clusters, so that each is logged only once.
     pub foreign_peers: Mutex<HashSet<String>>,
 }
 
@@ -300,8 +300,11 @@ impl Handshaker {
         Ok(proven?)
     }
 
-    /// Remembers a caller's name, and warns if it is a new one from another cluster.
+    /// Warns about a caller from another cluster, once for each name.
     fn note_caller(&self, name: &str, is_of_other_cluster: bool) {
+        if !is_of_other_cluster {
+            return;
+        }
         // The peer is not authenticated yet, so only the characters of an address are kept.
         let is_plain = |c: &char| c.is_ascii_alphanumeric() || "-._:[]".contains(*c);
         let name: String = name.chars().filter(is_plain).take(MAX_LOGGED_NAME_CHARS).collect();
@@ -309,7 +312,7 @@ impl Handshaker {
             let mut foreign_peers = self.foreign_peers.lock();
             foreign_peers.len() < MAX_FOREIGN_PEERS && foreign_peers.insert(name.clone())
         };
-        if is_of_other_cluster && is_new {
+        if is_new {
             tracing::warn!(
                 "{name} of another cluster looks for a recorder at this address: if this one has \
                  lost its disk, stop it, remove its folder, and start it with --join {name}"
