@@ -374,4 +374,20 @@ mod tests {
         let restored = IdempotencyKeys::read(&store).unwrap();
         assert_eq!(restored.check(&key("a"), 1, 200), KeyVerdict::Duplicate(Some(7)));
     }
+
+    #[test]
+    fn a_reused_key_is_not_evicted_for_its_first_use() {
+        let record = |time| KeyRecord { entry: 1, body: None, time, scope: None };
+        let mut keys = IdempotencyKeys::default();
+        keys.add("daily".into(), record(0));
+        keys.add("daily".into(), record(TTL_NS));
+        for later in 1..MAX_KEYS as i64 {
+            keys.add(String::new(), record(TTL_NS + later));
+        }
+
+        let daily = IdempotencyKey { text: "daily".into(), body: None };
+        assert_eq!(keys.check(&daily, 2, TTL_NS), KeyVerdict::Duplicate(None));
+        keys.add(String::new(), record(2 * TTL_NS));
+        assert_eq!(keys.check(&daily, 2, TTL_NS), KeyVerdict::New);
+    }
 }
