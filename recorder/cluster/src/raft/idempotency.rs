@@ -46,7 +46,8 @@ const MAX_KEYS: usize = 1_000_000;
 pub struct IdempotencyKeys {
     /// Sorted, so that the parts of one request are adjacent.
     known: BTreeMap<String, KeyRecord>,
-    by_age: VecDeque<String>,
+    /// The time and the key of each use. A key may be used again once it has expired.
+    by_age: VecDeque<(i64, String)>,
     /// Most keys have the same [`KeyScope::division`], and share its text.
     divisions: HashSet<Arc<str>>,
     /// The time of the newest key. Rows with the same time would overwrite each other.
@@ -246,11 +247,12 @@ impl IdempotencyKeys {
         }
 
         self.newest_time = self.newest_time.max(record.time);
-        self.known.insert(key.clone(), record);
-        self.by_age.push_back(key);
+        self.by_age.push_back((record.time, key.clone()));
+        self.known.insert(key, record);
 
         if self.by_age.len() > MAX_KEYS
-            && let Some(oldest) = self.by_age.pop_front()
+            && let Some((time, oldest)) = self.by_age.pop_front()
+            && self.known.get(&oldest).is_some_and(|latest_use| latest_use.time == time)
         {
             self.known.remove(&oldest);
         }
