@@ -85,6 +85,9 @@ fn run_with_streams(
 /// tiers.
 pub fn prepare() {
     process::prepare(0, None);
+    // The embedding program opens recordings itself, and may pass no options.
+    tidewire_tiers::install();
+    tidewire_store::replication::shards::set_finder(tidewire_cluster::environment::find_shards);
 }
 
 /// An error with its causes and its remedies.

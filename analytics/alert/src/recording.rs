@@ -9,9 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use tidewire_cluster::SHARDS;
 use tidewire_query::outline::Outline;
-use tidewire_query::{Engine, QueryError, ReadScope, Table, TableSchema};
+use tidewire_query::{Engine, EngineOptions, QueryError, ReadScope, Table, TableSchema};
 use tidewire_store::replication::shards::Share;
+use tidewire_tiers::TIERS;
 
 use crate::error::EvaluationError;
 use crate::result::ResultSet;
@@ -70,7 +72,7 @@ impl Recording {
         let dir = dir.map(Path::to_owned).unwrap_or_default();
         Self {
             dir: dir.clone(),
-            open: Box::new(move || Engine::open(&dir)),
+            open: Box::new(move || Engine::open_with(&dir, EngineOptions::new(TIERS, SHARDS))),
             engine: None,
             schema: None,
             server_stop: None,

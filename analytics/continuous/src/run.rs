@@ -10,10 +10,12 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tidewire_bus::{Participant, Writer, now_ns};
+use tidewire_cluster::SHARDS;
 use tidewire_qos::Qos;
-use tidewire_query::{ContinuousQuery, Engine, QueryError};
+use tidewire_query::{ContinuousQuery, Engine, EngineOptions, QueryError};
 use tidewire_store::StoreError;
 use tidewire_text::duration::saturating_nanos;
+use tidewire_tiers::TIERS;
 use tidewire_types::line;
 
 use crate::poller::{POLL_INTERVAL, WindowPoller};
@@ -158,7 +160,7 @@ fn is_unavailable(error: &QueryError) -> bool {
 /// Opens the recording once it exists. Returns `None` if `stop` is set first.
 fn wait_for_recording(options: &Options, stop: &AtomicBool, stats: &Stats) -> Option<Engine> {
     while !stop.load(Relaxed) {
-        match Engine::open(&options.dir) {
+        match Engine::open_with(&options.dir, EngineOptions::new(TIERS, SHARDS)) {
             Ok(engine) => return Some(engine),
             Err(error) => stats.set_wait_reason(&error),
         }

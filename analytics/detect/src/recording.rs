@@ -15,6 +15,7 @@ use tidewire_store::replication::shards::{INTERNAL_DATABASE, Share};
 use tidewire_store::rollups::Rollup;
 use tidewire_store::{DATABASE, Kind, StoreReader, TableName};
 use tidewire_stream::RecordedPoints;
+use tidewire_tiers::TIERS;
 use tidewire_types::line::Row;
 
 use crate::DetectError;
@@ -51,7 +52,7 @@ impl Iterator for RecordedSamples {
 
 impl<'a> Recording<'a> {
     pub fn open(dir: &Path, types: &'a TypeRegistry) -> Result<Self, DetectError> {
-        let reader = StoreReader::open(dir)?;
+        let reader = StoreReader::open_tiered(dir, TIERS)?;
         // In a sharded cluster, this folder may hold only a part of the data.
         if let Some(lacks) = Share::lacks(dir) {
             tracing::warn!("{lacks}");

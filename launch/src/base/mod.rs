@@ -12,6 +12,7 @@ pub mod neighbour;
 pub mod output;
 pub mod process;
 pub mod progress;
+pub mod recording;
 pub mod ros;
 pub mod screen;
 pub mod shards;

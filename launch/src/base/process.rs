@@ -46,7 +46,7 @@ pub fn self_command() -> std::io::Result<Command> {
     Ok(command)
 }
 
-/// Sets up logging, the DDS backend, the file limit, tiers and shards, on the first call only.
+/// Sets up logging, the DDS backend and the file limit, on the first call only.
 /// Participants use `dds`, else the backend that the environment names, else Cyclone DDS if it is
 /// built in.
 pub fn prepare(verbose: u8, dds: Option<Backend>) {
@@ -55,9 +55,6 @@ pub fn prepare(verbose: u8, dds: Option<Backend>) {
         logging::install(verbose);
         choose_backend(dds);
         raise_file_limit();
-        // The store is a lower layer than tiers and clusters, so it reaches them through hooks.
-        tidewire_tiers::install();
-        tidewire_store::replication::shards::set_finder(super::shards::find);
     });
 }
 

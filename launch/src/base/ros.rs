@@ -14,6 +14,7 @@ use tidewire_bus::select::is_ros_service;
 use tidewire_qos::names::ros_topic;
 use tidewire_ros::settings::{Choices, NamedNetwork, Resolved, Settings, SettingsError};
 use tidewire_store::StoreReader;
+use tidewire_tiers::TIERS;
 
 use super::bus::{self, Bus, Network};
 use super::error::Remedy;
@@ -129,7 +130,7 @@ pub fn is_ros_name(topic: &str) -> bool {
 
 /// Whether a recording has ROS 2 topics. One that cannot be opened may have some.
 pub fn may_have_ros_topics(dir: &Path) -> bool {
-    match StoreReader::open(dir) {
+    match StoreReader::open_tiered(dir, TIERS) {
         Ok(reader) => reader.topics().iter().any(|topic| is_ros_name(&topic.meta.name)),
         Err(_) => true,
     }

@@ -4,30 +4,11 @@
 //! rest from the other groups, warn that its result is partial, or refuse to run.
 
 use std::path::Path;
-use std::sync::Arc;
 
-use tidewire_cluster::ShardClient;
-use tidewire_store::replication::shards::{Shards, Share};
+pub use tidewire_cluster::environment::{SECRET_ENV, secret};
+use tidewire_store::replication::shards::Share;
 
 use super::Remedy;
-
-/// The environment variable with the shared secret of a cluster.
-pub const SECRET_ENV: &str = "TIDEWIRE_CLUSTER_SECRET";
-
-/// The cluster's secret. An empty variable counts as unset.
-pub fn secret() -> Option<String> {
-    std::env::var(SECRET_ENV).ok().filter(|secret| !secret.is_empty())
-}
-
-/// Connects queries on a folder to the other groups. The store calls this as its hook for finding
-/// shards, which fixes the signature.
-pub fn find(dir: &Path) -> Result<Arc<dyn Shards>, String> {
-    match ShardClient::of(dir, &secret().unwrap_or_default()) {
-        Ok(Some(client)) => Ok(Arc::new(client)),
-        Ok(None) => Err(format!("{} is not part of a sharded cluster", dir.display())),
-        Err(error) => Err(error.to_string()),
-    }
-}
 
 /// Warns that data is missing if `dir` is a share. Commands that read only the folder's own files
 /// call this.

@@ -16,6 +16,7 @@ use tidewire_store::replication::shards::{GroupId, Share};
 
 use super::summary::{Anomaly, Fault};
 use crate::base::output::quoted;
+use crate::base::recording::WHOLE_RECORDING;
 
 /// Why a recording or a table could not be queried. Between hosts it travels as its message.
 #[derive(Debug, Serialize, Deserialize, thiserror::Error)]
@@ -56,8 +57,8 @@ impl Audit {
     /// Audits the recording in `dir`, including those of `tables` that are not topics. The run
     /// began at `begun_ns`.
     pub fn open(dir: &Path, tables: &[String], begun_ns: i64) -> anyhow::Result<Self> {
-        let engine =
-            Engine::open(dir).with_context(|| format!("cannot query {}", dir.display()))?;
+        let engine = Engine::open_with(dir, WHOLE_RECORDING)
+            .with_context(|| format!("cannot query {}", dir.display()))?;
         // The recorders of other groups are audited separately.
         let engine = engine.own_share();
         let group = Share::read(dir)?.map(|share| share.group);

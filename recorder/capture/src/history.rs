@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use tidewire_bus::TopicInfo;
 use tidewire_idl::{Guid, Sample};
 use tidewire_qos::Durability;
-use tidewire_store::{Scan, Store, StoreReader};
+use tidewire_store::{Scan, Store};
 
 use crate::error::CaptureError;
 
@@ -23,11 +23,11 @@ impl RecordedIds {
         let is_durable =
             topic.writers.iter().any(|writer| writer.qos.durability > Durability::Volatile);
         // A cluster deduplicates by itself.
-        if !is_durable || store.replicator().is_some() {
+        if !is_durable || store.is_replicated() {
             return Ok(Self::default());
         }
 
-        let reader = StoreReader::open(store.dir())?;
+        let reader = store.reader_without_peers()?;
         if !reader.topics().iter().any(|recorded| recorded.meta.name == topic.name) {
             return Ok(Self::default());
         }

@@ -1,7 +1,7 @@
 //! The public handle on a member of a cluster: starts it, reports its state, and stops it.
 //!
-//! Callers need no async runtime, since a [`Cluster`] owns one. While it runs, it is the store's
-//! replicator, so every write of the store goes through the Raft log.
+//! Callers need no async runtime, since a [`Cluster`] owns one. While it runs, every write of
+//! the store goes through the Raft log.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -13,14 +13,15 @@ use std::time::{Duration, Instant};
 use openraft::error::Fatal;
 use serde::Serialize;
 use tidewire_store::Store;
-use tidewire_store::replication::Replicator;
+use tidewire_store::replication::{ClusterServices, ReplicatedLog};
+use tidewire_store::volumes::TierAccess;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
 use crate::identity::Identity;
 use crate::raft::files::CLUSTER_DIR;
 use crate::recorder::Recorder;
-use crate::replicator::{RaftReplicator, StoppedReplicator};
+use crate::services::{RunningServices, StoppedServices};
 use crate::shards::MemberShards;
 use crate::{ClusterError, ClusterOptions, Extensions, snapshot, startup};
 
@@ -49,6 +50,11 @@ pub struct Cluster {
 pub struct View(Arc<Recorder>);
 
 impl View {
+    /// The handles through which a server reaches the cluster.
+    pub fn services(&self) -> ClusterServices {
+        ClusterServices::of(Arc::new(RunningServices(self.0.clone())))
+    }
+
     /// The name of this recorder's group, once it has joined one.
     pub fn group(&self) -> Option<String> {
         self.0.group_name()
@@ -83,7 +89,16 @@ impl Cluster {
     /// # Errors
     /// An I/O error.
     pub fn prepare(dir: impl AsRef<Path>) -> Result<(), ClusterError> {
-        snapshot::prepare(dir.as_ref())
+        Self::prepare_tiered(dir, TierAccess::default())
+    }
+
+    /// Prepares like [`Self::prepare`] a recording that may have a tier, whose volumes a snapshot
+    /// can make outdated.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn prepare_tiered(dir: impl AsRef<Path>, tier: TierAccess) -> Result<(), ClusterError> {
+        snapshot::prepare(dir.as_ref(), tier)
     }
 
     /// Starts replicating a store.
@@ -122,8 +137,9 @@ impl Cluster {
             }
         };
 
-        store.set_replicator(Some(Arc::new(RaftReplicator(recorder.clone()))));
-        Ok(Self { store: store.clone(), recorder, address, runtime: Some(runtime) })
+        let cluster = Self { store: store.clone(), recorder, address, runtime: Some(runtime) };
+        store.set_cluster(Some(cluster.view().services()));
+        Ok(cluster)
     }
 
     /// The address it listens on, with the chosen port if port 0 was given.
@@ -149,7 +165,7 @@ impl Cluster {
         let until = Instant::now() + max_wait;
         while Instant::now() < until && !self.is_replaced() && self.failure().is_none() {
             if self.recorder.why_unwritable().is_none() {
-                return RaftReplicator(self.recorder.clone()).catch_up();
+                return RunningServices(self.recorder.clone()).catch_up();
             }
             sleep(CATCH_UP_POLL_INTERVAL);
         }
@@ -224,8 +240,8 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         let shards = Arc::new(MemberShards(self.recorder.clone()));
-        let stopped = StoppedReplicator { tier: self.recorder.tier(), shards };
-        self.store.set_replicator(Some(Arc::new(stopped)));
+        let stopped = StoppedServices { tier: self.recorder.tier(), shards };
+        self.store.set_cluster(Some(ClusterServices::of(Arc::new(stopped))));
         self.recorder.shard_state.standby.report_unsent();
 
         // From now on the store neither ships its flushed files nor waits for the leader's.

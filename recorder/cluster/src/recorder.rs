@@ -18,6 +18,7 @@ use openraft::{BasicNode, StoredMembership};
 use parking_lot::{Mutex, RwLock};
 use tidewire_store::replication::shards::Service;
 use tidewire_store::replication::{ClusterCondition, ConnectionHandler, OnPeerDown};
+use tidewire_store::volumes::TierAccess;
 use tidewire_store::{Store, StoreError};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -92,6 +93,8 @@ pub struct Recorder {
     pub shipping: FileShipping,
     /// IMPORTANT: weak, so that running queries do not keep it open.
     pub store: Weak<Store>,
+    /// Finds the store's tier, also after the store has been closed.
+    pub tier_access: TierAccess,
     /// The folder of the cluster's state, inside the recording.
     pub dir: PathBuf,
     /// Takes connections that were upgraded to another protocol.
@@ -166,6 +169,7 @@ impl Recorder {
             remote_cache: RemoteCache::default(),
             shipping: FileShipping::new(seq_index),
             store: Arc::downgrade(store),
+            tier_access: store.tier_access(),
             dir: store.dir().join(CLUSTER_DIR),
             upgrade_handlers: Mutex::default(),
             bus_presence: Mutex::default(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidewire_store::replication::Replicator;
+use tidewire_store::replication::{ClusterServices, Replicator};
 
 use crate::continuous::{ContinuousQuery, TimedRow};
 use crate::distributed::{DataLocation, PeerListener, Peers};
@@ -58,9 +58,14 @@ impl Engine {
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "use `with_replicator`")]
+    #[deprecated(note = "use `with_replication`")]
     pub fn borrow_from(self, replicator: Arc<dyn Replicator>) -> Self {
         self.with_replicator(replicator)
+    }
+
+    #[doc(hidden)]
+    pub fn with_replicator(self, replicator: Arc<dyn Replicator>) -> Self {
+        self.with_replication(ClusterServices::from_replicator(replicator).replication)
     }
 
     #[doc(hidden)]

@@ -63,7 +63,7 @@ pub use deprecated::*;
 pub use distributed::{ClusterFeed, DataLocation, PeerListener, Peers};
 pub use engine::{Engine, Listing, Running, ShardWorker, TableHandle, check_influxql, check_sql};
 #[doc(hidden)]
-pub use engine::{FieldSchema, TableSchema, TagSearch, TagValue, outline};
+pub use engine::{EngineOptions, FieldSchema, TableSchema, TagSearch, TagValue, outline};
 pub use error::QueryError;
 pub use output::{Encoder, Encoding, Format, Table};
 #[doc(hidden)]

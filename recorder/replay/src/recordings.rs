@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use tidewire_idl::Sample;
 use tidewire_store::replication::shards::Share;
 use tidewire_store::{Order, StoreError, StoreReader};
+use tidewire_tiers::TIERS;
 
 use crate::error::ReplayError;
 use crate::options::{ReplayOptions, matches_any};
@@ -37,7 +38,7 @@ impl Recordings {
 
         let mut recordings = Vec::new();
         for dir in dirs {
-            let reader = StoreReader::open(dir)
+            let reader = StoreReader::open_tiered(dir, TIERS)
                 .map_err(|source| ReplayError::Store { dir: dir.clone(), source })?;
             recordings.push(OpenRecording { dir: dir.clone(), reader });
         }

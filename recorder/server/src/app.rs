@@ -108,9 +108,8 @@ impl App {
         let headers = request.headers();
         let host_header = headers.get(HOST).and_then(|host| host.to_str().ok());
         let host = host_header.or(request.uri().authority().map(|authority| authority.as_str()));
-        let is_synced = || {
-            self.context.store.replicator().is_none_or(|replicator| replicator.trouble().is_none())
-        };
+        let is_synced =
+            || self.context.store.replicated_log().is_none_or(|log| log.error().is_none());
         let caller =
             self.authenticator.authenticate(peer.ip(), host, headers, &parameters, is_synced)?;
         Ok((caller, parameters))

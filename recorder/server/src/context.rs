@@ -9,7 +9,8 @@ use axum::extract::Request;
 use bytes::Bytes;
 use tidewire_points::Heads;
 use tidewire_query::influxql::Influx;
-use tidewire_query::{Engine, ReadScope};
+use tidewire_query::{Engine, EngineOptions, ReadScope};
+use tidewire_store::replication::ClusterServices;
 use tidewire_store::{DATABASE, Store, TopicMeta};
 use tokio::sync::Semaphore;
 
@@ -70,11 +71,13 @@ impl ServerContext {
         options: ServerOptions,
         shutdown: Shutdown,
     ) -> Result<Self, ServerError> {
-        let engine = Engine::open_within(store.dir(), options.max_answer_bytes);
+        let engine_options = EngineOptions::new(store.tier_access(), embedding.shards)
+            .with_memory(options.max_answer_bytes);
+        let engine = Engine::open_with(store.dir(), engine_options);
         Ok(Self {
             influx: Influx::new(store.clone()),
             engine: engine
-                .and_then(|engine| with_peers(engine, &store))
+                .and_then(|engine| with_peers(engine, &store, embedding.cluster_of(&store)))
                 .map_err(ServerError::Questions)?,
             idempotency_keys: IdempotencyKeys::new(store.clone()),
             flight_bindings: grpc::StatementBindings::default(),
@@ -94,6 +97,11 @@ impl ServerContext {
             options,
             shutdown,
         })
+    }
+
+    /// The members, the placement of volumes and the connections of this recorder's cluster.
+    pub fn cluster(&self) -> Option<ClusterServices> {
+        self.embedding.cluster_of(&self.store)
     }
 
     /// The recording's boards, annotations, links, alert rules and silences.

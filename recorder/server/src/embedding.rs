@@ -7,7 +7,9 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use serde_json::Value;
-use tidewire_store::{StoreError, TableName};
+use tidewire_store::replication::ClusterServices;
+use tidewire_store::replication::shards::ShardAccess;
+use tidewire_store::{Store, StoreError, TableName};
 
 use crate::alerting::Alerting;
 use crate::bus::Bus;
@@ -26,6 +28,10 @@ pub type FindSnapshots =
 pub struct Embedding {
     /// The commit that the program was built from, which `/health` reports.
     pub commit: Option<&'static str>,
+    /// The cluster that this recorder is a member of.
+    pub cluster: Option<ClusterServices>,
+    /// Finds the other replica groups of a recording that is served outside its sharded cluster.
+    pub shards: ShardAccess,
     /// Names this recorder's replica group until its cluster has a shard map.
     pub group: Option<GroupName>,
     /// Supplies the graph of nodes, and delivers the reviews of incidents.
@@ -34,6 +40,13 @@ pub struct Embedding {
     pub alerting: Option<Arc<dyn Alerting>>,
     pub units: Option<Units>,
     pub snapshots: Option<FindSnapshots>,
+}
+
+impl Embedding {
+    /// The server's cluster. A program that calls `Server::start` has told only the store of it.
+    pub fn cluster_of(&self, store: &Store) -> Option<ClusterServices> {
+        self.cluster.clone().or_else(|| store.attached_cluster())
+    }
 }
 
 impl fmt::Debug for Embedding {

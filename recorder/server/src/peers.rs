@@ -1,7 +1,6 @@
 //! Connects the query engine to the other recorders of the cluster, for distributed queries.
 //!
-//! The engine asks through its trait [`Peers`]. This file answers from the store's [`Replicator`],
-//! which runs Raft.
+//! The engine asks through its trait [`Peers`]. This file answers from the [`ClusterServices`].
 
 use std::io;
 use std::net::TcpStream;
@@ -11,7 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tidewire_query::{DataLocation, Engine, Peers, QueryError};
 use tidewire_store::Store;
-use tidewire_store::replication::{Member, Replicator};
+use tidewire_store::replication::{ClusterServices, Member};
 
 /// How long the list of peers is cached.
 const PEER_CACHE_TTL: Duration = Duration::from_secs(5);
@@ -23,7 +22,7 @@ const MAX_LOG_LAG: u64 = 1000;
 struct ClusterPeers {
     /// IMPORTANT: running queries must not keep the store open.
     store: Weak<Store>,
-    replicator: Arc<dyn Replicator>,
+    cluster: ClusterServices,
     cache: Mutex<Option<CachedAddresses>>,
 }
 
@@ -33,18 +32,24 @@ struct CachedAddresses {
     addresses: Vec<String>,
 }
 
-/// Enables distributed queries if the store is replicated.
-pub fn with_peers(engine: Engine, store: &Arc<Store>) -> Result<Engine, QueryError> {
-    let Some(replicator) = store.replicator() else { return Ok(engine) };
+/// Enables distributed queries if the server is in a cluster.
+pub fn with_peers(
+    engine: Engine,
+    store: &Arc<Store>,
+    cluster: Option<ClusterServices>,
+) -> Result<Engine, QueryError> {
+    let Some(cluster) = cluster else { return Ok(engine) };
     let peers = ClusterPeers {
         store: Arc::downgrade(store),
-        replicator: replicator.clone(),
+        cluster: cluster.clone(),
         cache: Mutex::default(),
     };
     let (engine, listener) =
-        engine.with_replicator(replicator.clone()).with_peers(Arc::new(peers))?;
-    // The connections that other recorders open for their queries arrive at the replicator.
-    replicator.welcome(Box::new(move |connection| listener.receive(connection)));
+        engine.with_replication(cluster.replication).with_peers(Arc::new(peers))?;
+    // The connections that other recorders open for their queries arrive at the cluster.
+    cluster
+        .connections
+        .set_connection_handler(Box::new(move |connection| listener.receive(connection)));
     Ok(engine)
 }
 
@@ -57,7 +62,7 @@ impl Peers for ClusterPeers {
             return cached.addresses.clone();
         }
 
-        let members = self.replicator.members().into_iter().filter(can_run_queries);
+        let members = self.cluster.membership.members().into_iter().filter(can_run_queries);
         let addresses: Vec<String> = members.map(|member| member.address).collect();
         *self.cache.lock() =
             Some(CachedAddresses { fetched: Instant::now(), addresses: addresses.clone() });
@@ -66,29 +71,29 @@ impl Peers for ClusterPeers {
 
     /// Connects to a peer.
     fn visit(&self, address: &str) -> io::Result<TcpStream> {
-        self.replicator.visit(address)
+        self.cluster.connections.connect(address)
     }
 
     /// The time ranges (volumes) that only some recorders store, with the addresses of those.
     fn homes(&self) -> Vec<DataLocation> {
-        let volumes = self.replicator.shares().volumes.into_iter();
+        let volumes = self.cluster.placement.placement().volumes.into_iter();
         let with_data = volumes.filter(|volume| volume.bytes > 0);
         with_data.map(|volume| DataLocation { last: volume.last, places: volume.keepers }).collect()
     }
 
     /// The index up to which this recorder has applied the Raft log.
     fn reached(&self) -> u64 {
-        self.replicator.reached()
+        self.cluster.replication.log.applied_index()
     }
 
     /// Makes the log up to an index visible in this recorder's files. Returns whether that worked.
     fn show(&self, log_index: u64) -> bool {
         let Some(store) = self.store.upgrade() else { return false };
-        self.replicator.wait_for(log_index) && store.sync_for_readers().is_ok()
+        self.cluster.replication.log.wait_for(log_index) && store.sync_for_readers().is_ok()
     }
 
     fn catch_up(&self) {
-        self.replicator.catch_up();
+        self.cluster.replication.log.catch_up();
     }
 
     /// A peer has failed, so the cached addresses are outdated.

@@ -30,11 +30,11 @@ impl ServerContext {
     /// Waits until this recorder has applied the writes that it has acknowledged, and then for a
     /// permit to read rows.
     pub async fn admit_query(&self) -> Result<Permit, ApiError> {
-        if let Some(replicator) = self.store.replicator()
-            && let acknowledged = replicator.acknowledged()
-            && replicator.reached() < acknowledged
+        if let Some(log) = self.store.replicated_log()
+            && let acknowledged = log.acknowledged_index()
+            && log.applied_index() < acknowledged
         {
-            let has_caught_up = spawn_blocking(move || replicator.wait_for(acknowledged)).await;
+            let has_caught_up = spawn_blocking(move || log.wait_for(acknowledged)).await;
             if !has_caught_up.unwrap_or(false) {
                 return Err(ApiError::busy("this recorder is catching up with its cluster"));
             }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use tidewire_store::replication::ClusterServices;
+use tidewire_store::replication::shards::ShardAccess;
 use tidewire_store::{Store, TableName};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout};
@@ -75,6 +77,18 @@ impl Listener {
     /// The bound address, with the actual port if port 0 was requested.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Lets the server show and change its cluster, and share queries with the other members.
+    pub fn in_cluster(mut self, cluster: Option<ClusterServices>) -> Self {
+        self.embedding.cluster = cluster;
+        self
+    }
+
+    /// Lets SQL reach the other replica groups even if the server is no member of their cluster.
+    pub fn with_shard_access(mut self, shards: ShardAccess) -> Self {
+        self.embedding.shards = shards;
+        self
     }
 
     /// Names the store's replica group, for the time before its cluster has a shard map.

@@ -10,7 +10,7 @@ use crate::base::StoreError;
 use crate::catalog::{Retention, TopicId};
 use crate::deletion::Deletion;
 use crate::replication::volumes::{Content, Item, Present, RemoteFiles};
-use crate::replication::{Change, Replicator};
+use crate::replication::{Change, ClusterServices, Replicator};
 use crate::store::write_hook::WriteHook;
 use crate::store::{Feed, Store};
 
@@ -27,7 +27,7 @@ pub mod agree {
     pub use crate::replication::*;
 
     #[doc(hidden)]
-    #[deprecated(note = "use `tidewire_store::replication::Replicator`")]
+    #[deprecated(note = "use `tidewire_store::replication::ReplicatedLog`")]
     pub use crate::replication::Replicator as Agree;
     #[doc(hidden)]
     #[deprecated(note = "use `tidewire_store::replication::WriteOutcome`")]
@@ -60,7 +60,17 @@ pub mod agree {
 
 impl Store {
     #[doc(hidden)]
-    #[deprecated(note = "use `set_replicator`")]
+    pub fn set_replicator(&self, replicator: Option<Arc<dyn Replicator>>) {
+        self.set_cluster(replicator.map(ClusterServices::from_replicator))
+    }
+
+    #[doc(hidden)]
+    pub fn replicator(&self) -> Option<Arc<dyn Replicator>> {
+        self.attached_cluster().map(ClusterServices::into_replicator)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `set_cluster`")]
     pub fn agree(&self, replicator: Option<Arc<dyn Replicator>>) {
         self.set_replicator(replicator)
     }
@@ -72,7 +82,7 @@ impl Store {
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "use `replicator`")]
+    #[deprecated(note = "use `replication`")]
     pub fn others(&self) -> Option<Arc<dyn Replicator>> {
         self.replicator()
     }

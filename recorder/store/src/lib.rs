@@ -109,7 +109,7 @@ pub use tidewire_table::{
 pub mod tables {
     pub use crate::catalog::retention::{Free, Retention, Rule, matches_pattern, names_database};
     pub use crate::catalog::tables::{Catalog, Database, Named, Policy};
-    pub use crate::maintenance::compaction::full::{Compacted, compact};
+    pub use crate::maintenance::compaction::full::{Compacted, compact, compact_tiered};
     pub use crate::rows::memtable::Memtable;
     pub use crate::rows::shipping::{OnPacked, Packed, PackedFile, ShippedFile};
     pub use crate::rows::snapshot::Tables;

@@ -52,7 +52,7 @@ fn expired_objects<'a>(
     manifest: &'a Manifest,
     latched: &HashSet<&str>,
 ) -> HashSet<&'a String> {
-    let reader = LazyCell::new(|| StoreReader::open_among(store.dir(), store.replicator()).ok());
+    let reader = LazyCell::new(|| store.reader().ok());
     let mut names = HashSet::new();
     for object in &manifest.objects {
         if expiring(store, volume, object).is_none() {

@@ -17,11 +17,10 @@
 //! ```
 //! use std::sync::Arc;
 //! use tidewire_store::{Kind, Store, StoreReader, TableName, Value};
-//! use tidewire_tiers::{ObjectStorage, install, offload};
+//! use tidewire_tiers::{ObjectStorage, TIERS, offload};
 //!
-//! install(); // once in a process: from now on every reader finds what was moved
 //! let dir = tempfile::tempdir()?;
-//! let store = Store::open(dir.path().join("run1"), Default::default())?;
+//! let store = Store::open_tiered(dir.path().join("run1"), Default::default(), TIERS)?;
 //! let mut batch = store.batch();
 //! let rows = batch.rows(&TableName::new("tide"));
 //! let (pier, level) = (rows.series([("gauge", "pier")]), rows.column("level", Kind::Float));
@@ -35,7 +34,7 @@
 //! assert_eq!((moved.rows, moved.objects), (1, 1));
 //! store.close()?;
 //!
-//! let reader = StoreReader::open(dir.path().join("run1"))?;
+//! let reader = StoreReader::open_tiered(dir.path().join("run1"), TIERS)?;
 //! let view = reader.tables().view(&TableName::new("tide"), &(0..=i64::MAX))?.expect("it has a row");
 //! assert_eq!(view.series_in(&(0..=i64::MAX)).len(), 1);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
@@ -72,7 +71,7 @@ pub use manifest::{Manifest, Object};
 pub use mover::{Mover, TieringPolicy};
 pub use offload::{Moved, offload};
 pub use owner::adopt;
-pub use reader::{install, remote_volumes};
+pub use reader::{TIERS, install, remote_volumes};
 pub use recall::recall;
 pub use storage::ObjectStorage;
 pub use verify::{FailedObject, abandon_lost, verify};

@@ -91,7 +91,7 @@ fn next_movable_volume(store: &Store, until: i64) -> Option<u64> {
         .map(|state| state.volume)
         .filter(|volume| volume.away.is_none() && volume.until <= until)
         .map(|volume| volume.id)
-        .find(|id| store.replicator().is_none_or(|cluster| cluster.release_volume(*id)))
+        .find(|id| store.replication().is_none_or(|cluster| cluster.volumes.release_volume(*id)))
 }
 
 /// Assigns some data before `until` to a new volume. Returns `false` if there is none, or if the
@@ -107,8 +107,8 @@ fn begin_volume(store: &Store, until: i64) -> Result<bool, TierError> {
         return Ok(false);
     }
 
-    if let Some(cluster) = store.replicator() {
-        let is_begun = cluster.begin_volume(end);
+    if let Some(cluster) = store.replication() {
+        let is_begun = cluster.volumes.begin_volume(end);
         return Ok(is_begun && last_volume(store).is_some_and(|volume| volume.until >= end));
     }
     let id = previous.map_or(1, |volume| volume.id + 1);

@@ -14,7 +14,9 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use tidewire_store::TableName;
-use tidewire_store::volumes::{Content, RemoteFile, RemoteFiles, RemoteVolumes, Removal};
+use tidewire_store::volumes::{
+    Content, RemoteFile, RemoteFiles, RemoteVolumes, Removal, TierAccess,
+};
 
 use crate::fetch::{Fetcher, RemoteObject};
 use crate::heads::HeadsFile;
@@ -53,7 +55,11 @@ struct VolumeVersion {
 /// All readers of a recording share one [`Tiers`].
 static INSTANCES: Mutex<Vec<Weak<Tiers>>> = Mutex::new(Vec::new());
 
-/// Registers tiered storage in this process, so that every reader finds moved data.
+/// A store, a reader or a query engine that is opened with this finds moved data.
+pub const TIERS: TierAccess = TierAccess::new(remote_volumes);
+
+/// Gives every store and reader of this process [`TIERS`], as programs for version 0.1 expect.
+#[doc(hidden)]
 pub fn install() {
     tidewire_store::volumes::set_remote_finder(remote_volumes);
 }

@@ -15,7 +15,7 @@ use rand::{Rng, SeedableRng};
 use tidewire_idl::{InstanceState, Sample};
 use tidewire_store::tables::{Retention, Rule};
 use tidewire_store::{Kind, Store, StoreReader, TableName, TopicMeta, Value, Want};
-use tidewire_tiers::{Manifest, ObjectStorage, expire, install, offload, recall};
+use tidewire_tiers::{Manifest, ObjectStorage, TIERS, expire, offload, recall};
 
 /// Samples by topic, point, time and number.
 type Samples = BTreeMap<(String, String, i64, u64), Sample>;
@@ -38,7 +38,7 @@ fn read_samples(reader: &StoreReader) -> Samples {
 fn check(store: &Store, rows: &Model, samples: &Samples, what: &str) {
     assert!(read(&store.tables()) == *rows, "rows of the writer, {what}");
     store.sync().unwrap();
-    let reader = StoreReader::open(store.dir()).unwrap();
+    let reader = StoreReader::open_tiered(store.dir(), TIERS).unwrap();
     assert_eq!(reader.problems(), [], "{what}");
     assert!(read(&reader.tables()) == *rows, "rows, {what}");
     assert!(read_samples(&reader) == *samples, "samples, {what}");
@@ -83,10 +83,9 @@ fn files(dir: &Path) -> usize {
 #[test]
 fn a_table_of_thousands_of_sparse_fields_comes_back_whole() {
     const FIELD_COUNT: i64 = 2500;
-    install();
     let dir = tempfile::tempdir().unwrap();
     let place = ObjectStorage::open(dir.path().join("archive").to_str().unwrap()).unwrap();
-    let store = Store::open(dir.path().join("run"), fast()).unwrap();
+    let store = Store::open_tiered(dir.path().join("run"), fast(), TIERS).unwrap();
     let mut batch = store.batch();
     let rows = batch.rows(&TableName::new("signals"));
     for number in 0..2 * FIELD_COUNT {
@@ -110,12 +109,11 @@ fn a_table_of_thousands_of_sparse_fields_comes_back_whole() {
 
 #[test]
 fn tiered_data_is_read_as_before() {
-    install();
     let mut rng = StdRng::seed_from_u64(5);
     let dir = tempfile::tempdir().unwrap();
     let (run, archive) = (dir.path().join("run"), dir.path().join("archive"));
     let place = ObjectStorage::open(archive.to_str().unwrap()).unwrap();
-    let open = || Store::open(&run, fast()).unwrap();
+    let open = || Store::open_tiered(&run, fast(), TIERS).unwrap();
     let (mut store, mut rows, mut samples) = (open(), Model::new(), Samples::new());
     let (mut now, mut moved) = (0, 0);
     for round in 0..40 {
@@ -223,11 +221,10 @@ fn summary(reader: &StoreReader, table: &TableName) -> Vec<String> {
 
 #[test]
 fn every_kind_of_value_comes_back_bit_for_bit() {
-    install();
     let dir = tempfile::tempdir().unwrap();
     let (run, archive) = (dir.path().join("run"), dir.path().join("archive"));
     let table = TableName::of("plant", "a year", "pumps/north \"1\"");
-    let store = Store::open(&run, fast()).unwrap();
+    let store = Store::open_tiered(&run, fast(), TIERS).unwrap();
     let values = [
         Value::Float(f64::from_bits(0x7ff0_0000_0000_0001)),
         Value::Float(-0.0),
@@ -252,7 +249,7 @@ fn every_kind_of_value_comes_back_bit_for_bit() {
         store.write(batch).unwrap();
     }
     store.flush().unwrap();
-    let reader = || StoreReader::open(&run).unwrap();
+    let reader = || StoreReader::open_tiered(&run, TIERS).unwrap();
     let before = summary(&reader(), &table);
     let place = ObjectStorage::open(archive.to_str().unwrap()).unwrap();
     let moved = offload(&store, &place, i64::MAX, &|| false, &mut |_| {}).unwrap();
@@ -273,10 +270,9 @@ fn every_kind_of_value_comes_back_bit_for_bit() {
 
 #[test]
 fn the_last_sample_of_a_latched_topic_outlives_its_retention() {
-    install();
     let dir = tempfile::tempdir().unwrap();
     let place = ObjectStorage::open(dir.path().join("archive").to_str().unwrap()).unwrap();
-    let store = Store::open(dir.path().join("run"), fast()).unwrap();
+    let store = Store::open_tiered(dir.path().join("run"), fast(), TIERS).unwrap();
     let qos = serde_json::json!({ "durability": "transient_local" });
     let latched = TopicMeta { qos, ..TopicMeta::raw("map", "T") };
     assert!(latched.is_latched());
@@ -293,17 +289,16 @@ fn the_last_sample_of_a_latched_topic_outlives_its_retention() {
     let rule = Rule { tables: "*".into(), age: std::time::Duration::from_secs(60) };
     store.set_retention(Retention { rules: vec![rule], ..Retention::default() });
     expire(&store).unwrap();
-    let left = read_samples(&StoreReader::open(store.dir()).unwrap());
+    let left = read_samples(&StoreReader::open_tiered(store.dir(), TIERS).unwrap());
     let left: Vec<_> = left.keys().map(|it| (&*it.0, &*it.1, it.3)).collect();
     assert_eq!(left, [("map", "arm", 1), ("map", "lidar", 2_000)]);
 }
 
 #[test]
 fn samples_of_an_unset_clock_age_from_their_reception_in_a_tier_and_back_from_it() {
-    install();
     let dir = tempfile::tempdir().unwrap();
     let place = ObjectStorage::open(dir.path().join("archive").to_str().unwrap()).unwrap();
-    let store = Store::open(dir.path().join("run"), fast()).unwrap();
+    let store = Store::open_tiered(dir.path().join("run"), fast(), TIERS).unwrap();
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos() as i64;
     for (name, reception_time) in [("unset", now), ("imported", HOUR)] {
         let topic = store.register_topic(&TopicMeta::raw(name, "T")).unwrap();
@@ -316,7 +311,10 @@ fn samples_of_an_unset_clock_age_from_their_reception_in_a_tier_and_back_from_it
     let rule = Rule { tables: "*".into(), age: std::time::Duration::from_secs(86_400) };
     store.set_retention(Retention { rules: vec![rule], ..Retention::default() });
     let topics = || -> Vec<String> {
-        read_samples(&StoreReader::open(store.dir()).unwrap()).into_keys().map(|it| it.0).collect()
+        read_samples(&StoreReader::open_tiered(store.dir(), TIERS).unwrap())
+            .into_keys()
+            .map(|it| it.0)
+            .collect()
     };
     expire(&store).unwrap();
     assert_eq!(topics(), ["unset"]);

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use tidewire_replay::ReplayOptions;
+use tidewire_tiers::TIERS;
 use tidewire_viewer::Recorded;
 
 use crate::base::bus::Network;
@@ -114,7 +115,7 @@ fn name_in_viewer(path: &Path) -> String {
 
 /// Writes an .rrd file directly, without a replay.
 fn save(dir: &Path, name: &str, file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
-    let recording = tidewire_store::StoreReader::open(dir)?;
+    let recording = tidewire_store::StoreReader::open_tiered(dir, TIERS)?;
     crate::base::shards::warn_if_share(dir);
     let is_shown = |topic: &str| {
         !args.params.exclude.iter().any(|excluded| tidewire_qos::names::is_called(topic, excluded))
@@ -148,7 +149,7 @@ fn play(
     counts: &Counts,
 ) -> anyhow::Result<()> {
     // Fail before a viewer opens: a folder that is not a recording is the likeliest error.
-    tidewire_store::StoreReader::open(dir)?;
+    tidewire_store::StoreReader::open_tiered(dir, TIERS)?;
     let (from, to) = args.range.times()?;
 
     std::thread::scope(|scope| {

@@ -10,6 +10,7 @@ use anyhow::{Context, anyhow};
 use tidewire_bus::latency::{Histogram, Measured, Stage};
 use tidewire_resources::report::{Line, PERCENTILES, Report, meaning};
 use tidewire_store::StoreReader;
+use tidewire_tiers::TIERS;
 
 use crate::base::output::{self, count};
 use crate::base::wrap::wrap;
@@ -80,7 +81,7 @@ fn write(file: &Path, text: &str) -> anyhow::Result<()> {
 /// A recording knows when each sample was written, and when its recorder took it.
 fn measure_recording(dir: &Path, json: bool) -> anyhow::Result<Report> {
     crate::base::shards::warn_if_share(dir);
-    let reader = StoreReader::open(dir)?;
+    let reader = StoreReader::open_tiered(dir, TIERS)?;
     let mut report = Report::default();
     let mut progress = Progress::new(json);
     for topic in reader.topics() {

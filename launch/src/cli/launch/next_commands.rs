@@ -3,6 +3,7 @@
 
 use tidewire_graph::Graph;
 use tidewire_store::{StoreReader, TopicSummary};
+use tidewire_tiers::TIERS;
 
 use crate::base::output::{self, plain, shell_word};
 use crate::base::wrap::continued;
@@ -23,7 +24,8 @@ pub fn print(outcome: &Outcome, graph: &Graph) {
     }
     let Some((site, dir)) = outcome.recordings.first() else { return };
 
-    let topics = StoreReader::open(dir).map(|reader| reader.topics()).unwrap_or_default();
+    let topics =
+        StoreReader::open_tiered(dir, TIERS).map(|reader| reader.topics()).unwrap_or_default();
     let offsets = replay_offsets(&topics);
     // A viewer shows events at their own timestamps, once it has received them.
     let rate = if offsets.is_empty() { "" } else { " --rate inf" };

@@ -2,7 +2,8 @@
 
 use anyhow::Context;
 use serde_json::json;
-use tidewire_store::tables::compact;
+use tidewire_store::tables::compact_tiered;
+use tidewire_tiers::TIERS;
 
 use crate::base::Progress;
 use crate::base::output::{self, bytes, number};
@@ -20,7 +21,7 @@ pub struct Args {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let dir = args.folder.path();
     let mut progress = Progress::new(json);
-    let compacted = compact(dir, |files| {
+    let compacted = compact_tiered(dir, TIERS, |files| {
         progress.show(|| format!("{} left", number(files as u64, "file")));
     });
     progress.clear();

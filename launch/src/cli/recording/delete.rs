@@ -13,8 +13,10 @@ use tidewire_query::{Engine, TableHandle};
 use tidewire_store::correction::Correction;
 use tidewire_store::deletion::Deletion;
 use tidewire_store::{Store, StoreError, StoreOptions, StoreReader};
+use tidewire_tiers::TIERS;
 
 use crate::base::output::{self, number};
+use crate::base::recording::WHOLE_RECORDING;
 use crate::base::time::TimeRange;
 use crate::base::{Remedy, Usage, shards};
 use crate::cli::server::cluster::ensure_standalone;
@@ -87,7 +89,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     shards::refuse_share(dir, CLUSTER_REMEDY)?;
 
     // A wrong name fails here, before the recording is opened for writing.
-    let engine = Engine::open(dir).with_context(failed)?;
+    let engine = Engine::open_with(dir, WHOLE_RECORDING).with_context(failed)?;
     engine.table(name)?;
     let store = if args.dry_run {
         None
@@ -99,7 +101,8 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     // The table is looked up again, because it may have changed until the store's lock was held.
     let table = engine.table(name)?;
     let removal = plan_removal(args, &table, &times)?;
-    let counts = StoreReader::open(dir).and_then(|reader| removal.count(&table, &reader));
+    let counts =
+        StoreReader::open_tiered(dir, TIERS).and_then(|reader| removal.count(&table, &reader));
     let (count, windows) = counts.with_context(failed)?;
 
     if let Some(store) = store {
@@ -151,7 +154,7 @@ fn print_result(
 }
 
 fn open(dir: &Path) -> anyhow::Result<Store> {
-    let store = Store::open(dir, StoreOptions::default());
+    let store = Store::open_tiered(dir, StoreOptions::default(), TIERS);
     if matches!(store, Err(StoreError::Locked { .. })) {
         return store.remedy(
             "if it is `tidewire serve`, send it the statement: DELETE FROM … WHERE …, over HTTP",

@@ -11,6 +11,7 @@ use serde_json::json;
 use tidewire_files::rows::{Rejects, Settings};
 use tidewire_files::{Access, FileImport, Import, Job, Report, TempSpace};
 use tidewire_store::{Store, StoreOptions};
+use tidewire_tiers::TIERS;
 
 use super::{import_report, influxdb, interrupt};
 use crate::base::output::{self, count};
@@ -123,7 +124,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         return summary.finish(writer.rule_failures);
     }
 
-    let store = Store::open(dir, StoreOptions::default());
+    let store = Store::open_tiered(dir, StoreOptions::default(), TIERS);
     let store = store.with_context(|| format!("cannot import into {}", dir.display()))?;
     rules.guard(&store);
     let row_settings = options.for_rows();

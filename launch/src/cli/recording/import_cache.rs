@@ -17,6 +17,7 @@ use tidewire_files::rows::{Kind, RowsError, Settings};
 use tidewire_files::{Import, ImportError};
 use tidewire_store::store::disk_bytes;
 use tidewire_store::{Store, StoreOptions};
+use tidewire_tiers::TIERS;
 
 use super::import;
 use crate::base::{Progress, Remedy, output, process, stdio};
@@ -165,7 +166,7 @@ fn import_into(
     recording: &Path,
     progress: &mut Progress,
 ) -> anyhow::Result<String> {
-    let store = Store::open(recording, StoreOptions::default())?;
+    let store = Store::open_tiered(recording, StoreOptions::default(), TIERS)?;
     let mut settings = Settings::default();
     settings.options.tags = tags.to_vec();
     let report = import::import_file(path, &store, &settings, &Import::default(), None, progress);

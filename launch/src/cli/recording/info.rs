@@ -7,6 +7,7 @@ use anyhow::{Context, anyhow};
 use serde_json::json;
 use tidewire_replay::is_review_table;
 use tidewire_store::{StoreError, StoreReader, TopicSummary};
+use tidewire_tiers::TIERS;
 
 use super::tables::{self, TableSummary};
 use super::{import_cache, snapshot, tier};
@@ -31,8 +32,8 @@ pub struct Args {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let path = args.folder.path();
     let dir = &import_cache::folder(path, json)?;
-    let reader =
-        StoreReader::open(dir).with_context(|| format!("cannot read {}", path.display()))?;
+    let reader = StoreReader::open_tiered(dir, TIERS)
+        .with_context(|| format!("cannot read {}", path.display()))?;
     crate::base::shards::warn_if_share(dir);
     let topics = reader.topics();
     let (tables, table_problems) = tables::list(&reader);

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde_json::json;
 use tidewire_idl::TypeDescriptor;
-use tidewire_store::repair::{Damage, RepairOptions, Repaired, repair};
+use tidewire_store::repair::{Damage, RepairOptions, Repaired, repair_tiered};
+use tidewire_tiers::TIERS;
 
 use super::verify::{problem_json, tier_problems};
 use crate::base::bus::registry;
@@ -50,7 +51,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
 
     let mut progress = Progress::new(json);
-    let repaired = repair(dir, &options, |read| {
+    let repaired = repair_tiered(dir, TIERS, &options, |read| {
         progress
             .show(|| format!("{} of {} read", output::bytes(read.done), output::bytes(read.total)));
     });

@@ -13,6 +13,7 @@ use tidewire_backup::{Backup, Repository};
 use tidewire_client::{Client, ClientError};
 use tidewire_store::replication::restore::{Exporter, Part, Selection};
 use tidewire_store::{Store, StoreError, StoreReader};
+use tidewire_tiers::TIERS;
 
 use super::backup::{backup_json, show_bytes};
 use super::interrupt::clean_up_on_interrupt;
@@ -132,7 +133,7 @@ fn download(
         let store = Store::open_without_maintenance(&folder)?;
         store.mark_sources()?;
         store.close()?;
-        readers.push(StoreReader::open(&folder)?);
+        readers.push(StoreReader::open_tiered(&folder, TIERS)?);
     }
     Ok(readers)
 }

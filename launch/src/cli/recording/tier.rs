@@ -13,7 +13,7 @@ use tidewire_cluster::Cluster;
 use tidewire_store::volumes::VolumeState;
 use tidewire_store::{Store, StoreOptions};
 use tidewire_text::duration::{saturating_nanos, system_time_ns};
-use tidewire_tiers::{Manifest, Moved, ObjectStorage, offload, recall};
+use tidewire_tiers::{Manifest, Moved, ObjectStorage, TIERS, offload, recall};
 
 use crate::base::output::{self, bytes, count, number};
 use crate::base::{Progress, Usage};
@@ -203,7 +203,7 @@ fn abandon_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
 fn open(dir: &Path) -> anyhow::Result<Store> {
     // Do not create a recording in a folder that has none.
     tidewire_store::Manifest::read(dir)?;
-    Ok(Store::open(dir, StoreOptions::default())?)
+    Ok(Store::open_tiered(dir, StoreOptions::default(), TIERS)?)
 }
 
 fn rows_and_samples(moved: &Moved) -> String {

@@ -8,6 +8,7 @@ use std::path::Path;
 use anyhow::Context;
 use serde_json::json;
 use tidewire_store::{Problem, StoreReader, VerifyReport};
+use tidewire_tiers::TIERS;
 
 use super::tables;
 use crate::base::output::{self, GREEN, RED, count, paint};
@@ -121,7 +122,7 @@ pub fn problem_json(problem: &Problem) -> serde_json::Value {
 
 /// Counts the rows that can be read. What cannot be read is among the problems already.
 fn readable_rows(dir: &Path) -> u64 {
-    let Ok(reader) = StoreReader::open(dir) else { return 0 };
+    let Ok(reader) = StoreReader::open_tiered(dir, TIERS) else { return 0 };
     let (tables, _problems) = tables::list(&reader);
     tables.iter().map(|table| table.rows).sum()
 }

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use tidewire_points::{CsvOptions, Format, Heads, Reader, Report, Target};
 use tidewire_rules::{RuleEngine, Rules, Trial};
 use tidewire_store::{Batch, StoreReader, TopicSummary};
+use tidewire_tiers::TIERS;
 
 use crate::base::AlreadyReported;
 use crate::base::output::{self, GREEN, RED, number};
@@ -211,7 +212,7 @@ fn read_recording(
     on_row: &mut dyn FnMut(Trial),
 ) -> anyhow::Result<Report> {
     crate::base::shards::warn_if_share(dir);
-    let reader = StoreReader::open(dir)?;
+    let reader = StoreReader::open_tiered(dir, TIERS)?;
     let mut report = Report::default();
     let mut names = Vec::new();
     let mut has_matching_rule = false;

@@ -9,6 +9,7 @@ use clap::Subcommand;
 use serde_json::json;
 use tidewire_server::tokens::{Scope, Token, Tokens};
 use tidewire_store::{Store, StoreOptions};
+use tidewire_tiers::TIERS;
 
 use crate::base::{Usage, output};
 
@@ -71,7 +72,7 @@ fn open_or_create(folder: &Folder) -> anyhow::Result<Tokens> {
     // The recording may not exist yet, since its server may start later.
     if !folder.dir.join("tidewire.json").exists() {
         output::note(&format!("note: {} is a new recording", folder.dir.display()));
-        Store::open(&folder.dir, StoreOptions::default())
+        Store::open_tiered(&folder.dir, StoreOptions::default(), TIERS)
             .and_then(Store::close)
             .with_context(|| format!("cannot create a recording in {}", folder.dir.display()))?;
     }

@@ -17,6 +17,7 @@ use tidewire_idl::{Guid, InstanceState, KeyReader, Sample};
 use tidewire_qos::Qos;
 use tidewire_store::tables::Retention;
 use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TopicId, TopicMeta};
+use tidewire_tiers::TIERS;
 
 use crate::base::shards;
 
@@ -59,7 +60,7 @@ impl SampleIdentity {
 impl BridgeRecorder {
     pub fn open(dir: &Path, keep: Retention) -> anyhow::Result<Self> {
         shards::refuse_share(dir, "record into another folder")?;
-        let store = Store::open(dir, StoreOptions::default());
+        let store = Store::open_tiered(dir, StoreOptions::default(), TIERS);
         let store = store.with_context(|| format!("cannot record into {}", dir.display()))?;
         store.configure_rollups(&[], Some(keep))?;
         Ok(Self {
@@ -117,7 +118,7 @@ impl BridgeRecorder {
             Some(reader) => reader,
             unopened => {
                 self.store.sync()?;
-                unopened.insert(StoreReader::open(self.store.dir())?)
+                unopened.insert(self.store.reader_without_peers()?)
             }
         };
         if !reader.topics().iter().any(|summary| summary.meta.name == topic && summary.samples > 0)
@@ -208,7 +209,7 @@ impl Past for BackfillSource {
         take: &mut dyn FnMut(&Topic, Vec<Sample>) -> bool,
     ) -> Result<(), Failure> {
         shards::warn_if_share(&self.dir);
-        let reader = StoreReader::open(&self.dir)?;
+        let reader = StoreReader::open_tiered(&self.dir, TIERS)?;
         for summary in reader.topics() {
             let TopicMeta { name, type_name, keyed, descriptor, qos } =
                 TopicMeta::clone(&summary.meta);

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use tidewire_bridge::{Failure, Inbox, Outbox, TopicTest};
 use tidewire_capture::upload;
 use tidewire_store::Store;
+use tidewire_tiers::TIERS;
 
 /// This file in the folder of the bridge's log says how far the snapshots are uploaded.
 const PROGRESS_FILE: &str = "uploaded.json";
@@ -34,6 +35,7 @@ impl Outbox for SnapshotOutbox {
             let is_wanted = is_wanted.clone();
             let is_wanted = Box::new(move |topic: &str| is_wanted(topic));
             upload::Outbox::new(self.recording.clone(), self.progress_file.clone(), is_wanted)
+                .with_tier(TIERS)
         });
         Ok(outbox.next_chunk()?)
     }

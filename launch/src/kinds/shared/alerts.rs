@@ -19,6 +19,7 @@ use tidewire_server::alerting::{self, Alerting};
 use tidewire_store::Store;
 use tidewire_store::replication::shards::Shards;
 
+use crate::base::recording::WHOLE_RECORDING;
 use crate::kinds::kind::ParamMap;
 
 /// What a server's alerting needs besides the store.
@@ -41,11 +42,11 @@ impl AlertSetup {
     ) -> anyhow::Result<Arc<dyn Alerting>> {
         let Self { file, participant, cluster } = self;
         let dir = store.dir().to_owned();
-        let replicator = store.replicator();
+        let replication = store.replication();
         let open_engine = move || {
-            let engine = Engine::open_within(&dir, memory)?;
-            Ok(match &replicator {
-                Some(replicator) => engine.with_replicator(replicator.clone()),
+            let engine = Engine::open_with(&dir, WHOLE_RECORDING.with_memory(memory))?;
+            Ok(match &replication {
+                Some(replication) => engine.with_replication(replication.clone()),
                 None => engine,
             })
         };

@@ -11,7 +11,7 @@ use tidewire_graph::Problem;
 use tidewire_query::ShardWorker;
 use tidewire_query::rollup::BackgroundBuilder;
 use tidewire_store::{Scrub, Store, StoreError};
-use tidewire_tiers::Mover;
+use tidewire_tiers::{Mover, TIERS};
 
 use super::cluster::ClusterParams;
 use super::http::{self, Access, HttpAddress, HttpListener};
@@ -96,14 +96,14 @@ pub fn open(spec: &NodeSpec, config: DatabaseConfig) -> anyhow::Result<Database>
     }
 
     // This installs the files that another member may have sent, so it precedes the opening.
-    Cluster::prepare(dir)?;
+    Cluster::prepare_tiered(dir, TIERS)?;
     let mut options = memory_limit::fit(replication.store_options(), spec.resources.memory);
     if let Some(commit_ms) = config.commit_ms {
         options.commit_interval = Duration::from_millis(commit_ms);
     }
     let verb = if records_topics { "record into" } else { "serve" };
-    let store =
-        Store::open(dir, options).with_context(|| format!("cannot {verb} {}", dir.display()))?;
+    let store = Store::open_tiered(dir, options, TIERS)
+        .with_context(|| format!("cannot {verb} {}", dir.display()))?;
 
     let own_options = OwnOptions {
         keep: policy.keep,

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidewire_alert::Rules;
 use tidewire_bus::Participant;
-use tidewire_cluster::View;
+use tidewire_cluster::{SHARDS, View};
 use tidewire_server::bus::Bus;
 use tidewire_server::tokens::Tokens;
 use tidewire_server::{Listener, MetricSource, Server, ServerOptions, TlsFiles};
@@ -128,10 +128,15 @@ impl HttpListener {
         self
     }
 
-    /// Lets the server name its replica group, and the alerts find out which member leads.
+    /// Lets the server reach its cluster, and the alerts find out which member leads.
     pub fn in_cluster(mut self, view: Option<View>) -> Self {
         self.alerts.cluster = view.clone();
-        Self { listener: self.listener.in_group(move || view.as_ref()?.group()), ..self }
+        let listener = self
+            .listener
+            .in_cluster(view.as_ref().map(View::services))
+            .with_shard_access(SHARDS)
+            .in_group(move || view.as_ref()?.group());
+        Self { listener, ..self }
     }
 
     /// Lets the server show the units to which the rules convert fields.

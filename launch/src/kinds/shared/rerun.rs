@@ -6,6 +6,7 @@ use std::path::Path;
 
 use tidewire_server::WebViewer;
 use tidewire_store::StoreReader;
+use tidewire_tiers::TIERS;
 use tidewire_viewer::{Recorded, ViewError, page};
 
 /// More points per curve add no visible detail, and slow browsers down.
@@ -29,7 +30,8 @@ impl WebViewer for Rerun {
         sees: &(dyn Fn(&str) -> bool + Sync),
         goes_on: &(dyn Fn(usize) -> bool + Sync),
     ) -> Result<Option<Vec<u8>>, String> {
-        let recording = StoreReader::open(folder).map_err(|error| error.to_string())?;
+        let recording =
+            StoreReader::open_tiered(folder, TIERS).map_err(|error| error.to_string())?;
         let types = tidewire_types::registry();
         let name = name(folder);
         let shown = Recorded {

@@ -11,8 +11,8 @@ use std::sync::{Arc, Weak};
 
 use tempfile::TempDir;
 use tidewire_store::checkpoint::{Checkpoint, DataFile, OpenFile, verify_other_files};
-use tidewire_store::replication::Replicator;
 use tidewire_store::replication::shards::{GroupId, Service, Shards};
+use tidewire_store::replication::{ReplicaVolumes, ReplicatedLog, Replication};
 use tidewire_store::volumes::ReadAt;
 use tidewire_store::{Store, StoreError};
 
@@ -60,7 +60,7 @@ struct BackupSession {
 /// Lets a backup on any machine of the cluster read this recorder's files. It does nothing outside
 /// a cluster.
 pub fn serve_checkpoints(store: &Arc<Store>) {
-    let Some(shards) = store.replicator().and_then(|replicator| replicator.shards()) else {
+    let Some(shards) = store.replicated_log().and_then(|log| log.shards()) else {
         return;
     };
     let store = Arc::downgrade(store);
@@ -97,15 +97,14 @@ fn serve(store: &Weak<Store>, mut stream: &TcpStream) -> io::Result<()> {
 }
 
 /// Applies all that the group has committed, or returns why it cannot.
-fn catch_up(replicator: &dyn Replicator) -> Option<String> {
-    if let Some(trouble) = replicator.trouble() {
-        return Some(trouble);
+fn catch_up(log: &dyn ReplicatedLog) -> Option<String> {
+    if let Some(error) = log.error() {
+        return Some(error);
     }
-    replicator.catch_up();
-    let applied = replicator.reached();
-    let behind =
-        replicator.members().iter().find(|member| member.here).map_or(0, |member| member.behind);
-    let has_caught_up = replicator.wait_for(applied + behind);
+    log.catch_up();
+    let applied = log.applied_index();
+    let behind = log.entries_behind();
+    let has_caught_up = log.wait_for(applied + behind);
     if has_caught_up { None } else { Some("it lags behind the leader".to_owned()) }
 }
 
@@ -134,9 +133,9 @@ impl BackupSession {
         version: u64,
     ) -> Result<Response, ServeError> {
         let store = store.upgrade().ok_or(ServeError::Stopping)?;
-        let replicator = store.replicator().ok_or(ServeError::Stopping)?;
-        let shards = replicator.shards().ok_or(ServeError::Stopping)?;
-        let lag = catch_up(&*replicator);
+        let Replication { log, volumes, .. } = store.replication().ok_or(ServeError::Stopping)?;
+        let shards = log.shards().ok_or(ServeError::Stopping)?;
+        let lag = catch_up(&*log);
         let scratch = tempfile::tempdir()?;
         let checkpoint = checkpoint_at_version(&store, &*shards, group, version, scratch.path())?;
         let Some(checkpoint) = checkpoint else { return Ok(Response::OtherVersion) };
@@ -159,12 +158,12 @@ impl BackupSession {
             listing.files.push(self.add_local_file(open, None)?);
         }
         for &volume in &listing.volumes {
-            listing.files.extend(self.add_volume(&*replicator, volume)?);
+            listing.files.extend(self.add_volume(&*volumes, volume)?);
         }
 
         // IMPORTANT: a move that began since the checkpoint may have taken rows out of those
         // volumes, so the version is checked again.
-        replicator.catch_up();
+        log.catch_up();
         let is_current = shards.at_version(group, version, &mut || {});
         Ok(if is_current { Response::Opened(listing) } else { Response::OtherVersion })
     }
@@ -183,12 +182,12 @@ impl BackupSession {
     /// Serves the files of an offloaded volume, from this recorder's tier or else from its peers.
     fn add_volume(
         &mut self,
-        replicator: &dyn Replicator,
+        volumes: &dyn ReplicaVolumes,
         volume: u64,
     ) -> Result<Vec<Entry>, ServeError> {
-        let files = match replicator.tier().filter(|tier| tier.holds(volume)) {
+        let files = match volumes.tier().filter(|tier| tier.holds(volume)) {
             Some(tier) => tier.borrow_once(volume),
-            None => Replicator::borrow(replicator, volume),
+            None => volumes.open_remote_volume(volume).map_err(|error| error.to_string()),
         };
         let files = files.map_err(|what| BackupError::Volume { volume, what })?;
 

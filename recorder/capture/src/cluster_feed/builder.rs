@@ -7,7 +7,7 @@
 //! numbers. Those samples count as committed with the batch, even if they gave no row.
 
 use tidewire_idl::{Guid, Sample};
-use tidewire_store::replication::{Captured, Change, Replicator, Samples, Span};
+use tidewire_store::replication::{Captured, Change, ReplicatedLog, Samples, Span};
 use tidewire_store::{Batch, Store, StoreError, TopicId};
 
 use super::proposer::Proposal;
@@ -30,7 +30,7 @@ pub(crate) struct InvalidRow {
 
 pub(super) struct ProposalBuilder<'a> {
     store: &'a Store,
-    cluster: &'a dyn Replicator,
+    log: &'a dyn ReplicatedLog,
     /// The samples that are stored byte for byte, already encoded.
     verbatim: Samples,
     row_samples: Vec<RowSample>,
@@ -45,10 +45,10 @@ pub(super) struct ProposalBuilder<'a> {
 }
 
 impl<'a> ProposalBuilder<'a> {
-    pub fn new(store: &'a Store, cluster: &'a dyn Replicator) -> Self {
+    pub fn new(store: &'a Store, log: &'a dyn ReplicatedLog) -> Self {
         Self {
             store,
-            cluster,
+            log,
             verbatim: Samples::default(),
             row_samples: Vec::new(),
             row_positions: Vec::new(),
@@ -75,7 +75,7 @@ impl<'a> ProposalBuilder<'a> {
             if pending.is_proposed || pending.is_evicted {
                 continue;
             }
-            if skips_committed && pending.is_committed(self.cluster) {
+            if skips_committed && pending.is_committed(self.log) {
                 pending.is_proposed = true;
                 continue;
             }

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::Participant;
 use tidewire_idl::{Guid, InstanceState, Sample};
 use tidewire_memory::Charge;
-use tidewire_store::replication::{Change, Replicator};
+use tidewire_store::replication::{Change, Membership, ReplicatedLog};
 use tidewire_store::{Store, StoreError, TopicId, TopicMeta};
 use tidewire_text::{hex, unhex};
 
@@ -80,7 +80,9 @@ impl TopicRole {
 /// The way from one recorder's readers into the replicated log.
 pub(crate) struct ClusterFeed {
     store: Arc<Store>,
-    cluster: Arc<dyn Replicator>,
+    log: Arc<dyn ReplicatedLog>,
+    /// Tells the peers this recorder's name on the bus.
+    membership: Arc<dyn Membership>,
     queues: HashMap<Guid, WriterQueue>,
     /// The role for each topic, by the topic's index.
     roles: Vec<TopicRole>,
@@ -121,20 +123,23 @@ impl ClusterFeed {
         store: &Arc<Store>,
         participant: &Participant,
     ) -> Result<Option<Self>, CaptureError> {
-        let Some(cluster) = store.replicator() else { return Ok(None) };
+        let Some(cluster) = store.attached_cluster() else { return Ok(None) };
+        let log = cluster.replication.log;
+        let membership = cluster.membership;
 
         // The recorders exchange their GUID prefixes, so that each can declare a failed one dead.
         // Writers would otherwise block on its readers.
         let own_prefix = hex(&participant.guid_prefix());
         let participant = participant.clone();
         let on_peer_down = Box::new(move |prefix: &str| declare_dead(&participant, prefix));
-        cluster.introduce(Some((own_prefix, on_peer_down)));
+        membership.advertise(Some((own_prefix, on_peer_down)));
 
-        let proposer = Proposer::start(cluster.clone()).map_err(CaptureError::Thread)?;
+        let proposer = Proposer::start(log.clone()).map_err(CaptureError::Thread)?;
         let now = Instant::now();
         Ok(Some(Self {
             store: store.clone(),
-            cluster,
+            log,
+            membership,
             queues: HashMap::new(),
             roles: Vec::new(),
             registrations: Vec::new(),
@@ -207,7 +212,7 @@ impl ClusterFeed {
     /// Whether everything is committed, or this recorder has left the cluster.
     pub fn is_done(&self) -> bool {
         let is_all_committed = !self.proposer.is_busy() && self.pending_samples == 0;
-        is_all_committed || self.cluster.is_over()
+        is_all_committed || self.log.is_stopped()
     }
 
     pub fn pending_samples(&self) -> usize {
@@ -247,7 +252,7 @@ impl ClusterFeed {
     }
 
     fn check_health(&mut self, now: Instant) {
-        self.cannot_commit = self.cluster.trouble().is_some() || self.store.refusal().is_some();
+        self.cannot_commit = self.log.error().is_some() || self.store.refusal().is_some();
         if self.cannot_commit {
             self.last_failure = now;
         }
@@ -256,7 +261,7 @@ impl ClusterFeed {
     /// Updates this recorder's role for each topic. The ranks change with the live recorders.
     fn assign_roles(&mut self, topics: &[TopicRecorder]) {
         for (index, topic) in topics.iter().enumerate() {
-            let rank = self.cluster.rank(&topic.stats.topic);
+            let rank = self.log.rank(&topic.stats.topic);
             match self.roles.get_mut(index) {
                 // A recorder that has taken over stays primary.
                 Some(role) if role.rank == rank => {}
@@ -304,7 +309,7 @@ impl ClusterFeed {
             let topic = &mut topics[queue.topic];
             topic.lost_in_cluster += std::mem::take(&mut queue.dropped);
 
-            let committed = queue.committed_prefix(&*self.cluster);
+            let committed = queue.committed_prefix(&*self.log);
             if committed == 0 {
                 continue;
             }
@@ -335,7 +340,7 @@ impl ClusterFeed {
     /// Proposes the samples of this recorder's topics, and those that their primary has left out.
     /// Returns the samples that have just turned out not to be valid rows.
     fn propose(&mut self, topics: &mut [TopicRecorder], now: Instant) -> Vec<InvalidRow> {
-        let mut builder = ProposalBuilder::new(&self.store, &*self.cluster);
+        let mut builder = ProposalBuilder::new(&self.store, &*self.log);
         for queue in self.queues.values_mut() {
             let missing = queue.drop_missing(now, self.last_failure);
             topics[queue.topic].lost_in_cluster += missing as u64;
@@ -346,7 +351,7 @@ impl ClusterFeed {
             let due = if role.is_primary || is_overdue {
                 queue.pending.len()
             } else {
-                queue.overtaken_prefix(&*self.cluster)
+                queue.overtaken_prefix(&*self.log)
             };
             // Other recorders may have proposed some samples, but not those before them.
             let skips_committed = is_overdue || !role.is_primary;
@@ -385,7 +390,7 @@ impl ClusterFeed {
 impl Drop for ClusterFeed {
     fn drop(&mut self) {
         // The callback for failed peers would keep the participant alive.
-        self.cluster.introduce(None);
+        self.membership.advertise(None);
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use tidewire_store::StoreError;
-use tidewire_store::replication::{Captured, Change, Replicator};
+use tidewire_store::replication::{Captured, Change, ReplicatedLog};
 
 /// What a recorder asks the cluster to commit: topic registrations, and then samples.
 pub(super) struct Proposal {
@@ -39,12 +39,12 @@ pub(super) struct Proposer {
 }
 
 impl Proposer {
-    pub fn start(cluster: Arc<dyn Replicator>) -> io::Result<Self> {
+    pub fn start(log: Arc<dyn ReplicatedLog>) -> io::Result<Self> {
         let (proposal_sender, proposal_receiver) = sync_channel(1);
         let (finished_sender, finished_receiver) = sync_channel(1);
         std::thread::Builder::new()
             .name("tidewire-bring".into())
-            .spawn(move || run(&*cluster, proposal_receiver, &finished_sender))?;
+            .spawn(move || run(&*log, proposal_receiver, &finished_sender))?;
         Ok(Self { proposals: proposal_sender, finished: finished_receiver, is_busy: false })
     }
 
@@ -66,13 +66,13 @@ impl Proposer {
 }
 
 fn run(
-    cluster: &dyn Replicator,
+    log: &dyn ReplicatedLog,
     proposals: Receiver<Proposal>,
     finished: &SyncSender<FinishedProposal>,
 ) {
     for mut proposal in proposals {
         let batches = std::mem::take(&mut proposal.batches);
-        let duplicates = commit(cluster, &proposal.registrations, batches);
+        let duplicates = commit(log, &proposal.registrations, batches);
         if finished.send(FinishedProposal { proposal, duplicates }).is_err() {
             return;
         }
@@ -81,17 +81,17 @@ fn run(
 
 /// Returns once everything is committed, with the number of samples that already were.
 fn commit(
-    cluster: &dyn Replicator,
+    log: &dyn ReplicatedLog,
     registrations: &[Change],
     batches: Vec<Captured>,
 ) -> Result<u64, StoreError> {
     for registration in registrations {
-        cluster.change(registration.clone())?;
+        log.commit_change(registration.clone())?;
     }
 
     let mut duplicates = 0;
     for batch in batches {
-        duplicates += cluster.captured(batch)?;
+        duplicates += log.commit_captured(batch)?;
     }
     Ok(duplicates)
 }

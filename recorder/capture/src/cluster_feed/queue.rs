@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use tidewire_idl::Sample;
 use tidewire_store::TopicId;
-use tidewire_store::replication::Replicator;
+use tidewire_store::replication::ReplicatedLog;
 
 /// How long a healthy cluster may take to commit a sample whose payload was evicted here, before it
 /// counts as lost.
@@ -28,8 +28,8 @@ pub(super) struct PendingSample {
 }
 
 impl PendingSample {
-    pub fn is_committed(&self, cluster: &dyn Replicator) -> bool {
-        cluster.known(&mut std::iter::once(&self.sample.info)) > 0
+    pub fn is_committed(&self, log: &dyn ReplicatedLog) -> bool {
+        log.committed_prefix(&mut std::iter::once(&self.sample.info)) > 0
     }
 }
 
@@ -99,21 +99,21 @@ impl WriterQueue {
     }
 
     /// How many samples at the front are committed.
-    pub fn committed_prefix(&self, cluster: &dyn Replicator) -> usize {
+    pub fn committed_prefix(&self, log: &dyn ReplicatedLog) -> usize {
         if self.pending.is_empty() {
             return 0;
         }
-        cluster.known(&mut self.pending.iter().map(|pending| &pending.sample.info))
+        log.committed_prefix(&mut self.pending.iter().map(|pending| &pending.sample.info))
     }
 
     /// How many samples at the front precede a committed one. The recorder that proposed that one
     /// has missed those of them that are still uncommitted.
     ///
     /// Only the positions 1, 2, 4 and so on are tried, which keeps this cheap for a long queue.
-    pub fn overtaken_prefix(&self, cluster: &dyn Replicator) -> usize {
+    pub fn overtaken_prefix(&self, log: &dyn ReplicatedLog) -> usize {
         let mut position = 1;
         while let Some(pending) = self.pending.get(position) {
-            if pending.is_committed(cluster) {
+            if pending.is_committed(log) {
                 return position;
             }
             position *= 2;

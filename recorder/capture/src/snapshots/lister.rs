@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use tidewire_store::{Order, Store, StoreError, StoreReader};
+use tidewire_store::{Order, Store, StoreError};
 
 use super::entry::{Snapshot, SnapshotState};
 use super::list;
@@ -63,7 +63,7 @@ pub(crate) fn finish_interrupted(store: &Store) -> Result<(), StoreError> {
 /// Adds all samples to a snapshot that were received since its oldest one, and moves its end to the
 /// last of them.
 fn count_surviving_samples(store: &Store, snapshot: &mut Snapshot) -> Result<(), StoreError> {
-    let mut reader = StoreReader::open(store.dir())?;
+    let mut reader = store.reader_without_peers()?;
     reader.set_order(Order::Reception);
     let names: Vec<String> = reader.topics().iter().map(|topic| topic.meta.name.clone()).collect();
     let oldest_ns = snapshot.oldest_ns.take().unwrap_or(snapshot.start_ns);

@@ -52,7 +52,7 @@ pub(super) fn import_files(
         return Err(UploadError::Replicated { dir: inbox::folder(store.dir()) });
     }
 
-    let mut reader = StoreReader::open(store.dir())?;
+    let mut reader = store.reader_without_peers()?;
     let mut snapshots = list::all(store.dir())?;
     let mut imported = 0;
     for path in files {

@@ -11,6 +11,7 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 use tidewire_log::files::{OsFiles, if_exists, make_root, replace_via};
+use tidewire_store::volumes::TierAccess;
 use tidewire_store::{StoreReader, json};
 
 use super::chunk::{Chunk, ChunkHeader};
@@ -57,6 +58,7 @@ impl FileVersion {
 /// or create it later.
 pub struct Outbox {
     recording: PathBuf,
+    tier: TierAccess,
     cursor_file: PathBuf,
     wanted: Box<dyn Fn(&str) -> bool + Send>,
     /// The finished snapshots that were taken at this site.
@@ -81,6 +83,7 @@ impl Outbox {
     ) -> Self {
         Self {
             recording,
+            tier: TierAccess::default(),
             cursor_file,
             wanted,
             snapshots: Vec::new(),
@@ -90,6 +93,11 @@ impl Outbox {
             stream: None,
             unconfirmed: None,
         }
+    }
+
+    /// Also uploads the samples that the recording has moved to a tier.
+    pub fn with_tier(self, tier: TierAccess) -> Self {
+        Self { tier, ..self }
     }
 
     /// The next chunk, of about 1 MiB or one sample, and the same one until [`Self::confirm`]. If
@@ -216,7 +224,7 @@ impl Outbox {
     fn open_recording(&mut self) -> Result<&StoreReader, UploadError> {
         let reader = match self.reader.take() {
             Some(reader) => reader,
-            None => StoreReader::open(&self.recording)?,
+            None => StoreReader::open_tiered(&self.recording, self.tier)?,
         };
         Ok(self.reader.insert(reader))
     }

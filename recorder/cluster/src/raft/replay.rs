@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use tidewire_idl::{Guid, KeyHash, Sample, SampleInfo};
-use tidewire_store::replication::{Change, IdempotencyKey, Replicator, WriteOutcome};
+use tidewire_store::replication::ReplicaVolumes;
 use tidewire_store::{Scan, Store, StoreError, StoreReader, TopicId};
 
 /// Ids are loaded from this long before the oldest sample of a command. A later command with
@@ -34,15 +34,7 @@ struct LoadedIds {
 #[derive(Debug)]
 struct LocalOnly;
 
-impl Replicator for LocalOnly {
-    fn rows(&self, _: Vec<u8>, _: Option<IdempotencyKey>) -> Result<WriteOutcome, StoreError> {
-        Err(StoreError::Closed)
-    }
-
-    fn change(&self, _: Change) -> Result<(), StoreError> {
-        Err(StoreError::Closed)
-    }
-}
+impl ReplicaVolumes for LocalOnly {}
 
 /// Returns `None` if the data is on other recorders or in a tier, or if it is damaged. The scrub
 /// reports damage.
@@ -77,7 +69,8 @@ impl ReplayFilter {
         if until <= applied || !store.has_topics() {
             return Ok(None);
         }
-        let reader = StoreReader::open_among(store.dir(), Some(Arc::new(LocalOnly)))?;
+        let reader =
+            StoreReader::open_replica(store.dir(), store.tier_access(), Arc::new(LocalOnly))?;
         Ok(Some(Self { reader, until, topics: HashMap::new() }))
     }
 

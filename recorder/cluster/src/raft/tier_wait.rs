@@ -5,14 +5,13 @@
 //! tiered rows waits for the tier. The recorder would then neither vote nor answer `/health`.
 
 use tidewire_store::Store;
-use tidewire_store::volumes::find_tier;
 
 use super::log::RaftLog;
 use crate::command::Command;
 
 /// Whether one of the entries after `applied` may have to wait for this recorder's tier.
 pub fn may_wait(store: &Store, log: &RaftLog, applied: u64) -> bool {
-    if find_tier(store.dir()).is_none() {
+    if store.tier_access().find(store.dir()).is_none() {
         return false;
     }
     (applied + 1..=log.last_index()).any(|index| log.has_command(index, may_remove_rows))

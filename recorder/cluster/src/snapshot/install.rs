@@ -10,7 +10,7 @@ use tidewire_log::files::sync_dir;
 use tidewire_store::StoreError;
 use tidewire_store::correction::last_position;
 use tidewire_store::replication::while_closed;
-use tidewire_store::volumes::{find_tier, has_more};
+use tidewire_store::volumes::{TierAccess, has_more};
 
 use super::{
     COPY_DIR_PREFIX, INCOMING_DIR, Purpose, READY_FILE, RECORDING_DIR, REPLACED_DIR,
@@ -22,7 +22,7 @@ use crate::raft::applied::AppliedState;
 use crate::raft::files::{self, CLUSTER_DIR, COMMITTED_FILE, LOG_DIR, PURGED_FILE, VOTE_FILE};
 
 /// Installs a received snapshot, if there is one. After a crash in between, the next call resumes.
-pub fn prepare(recording: &Path) -> Result<(), ClusterError> {
+pub fn prepare(recording: &Path, tier_access: TierAccess) -> Result<(), ClusterError> {
     let cluster_dir = recording.join(CLUSTER_DIR);
     if !cluster_dir.exists() {
         return Ok(());
@@ -32,7 +32,7 @@ pub fn prepare(recording: &Path) -> Result<(), ClusterError> {
 
         let incoming = cluster_dir.join(INCOMING_DIR);
         if incoming.join(READY_FILE).exists() {
-            install(recording, &cluster_dir, &incoming)?;
+            install(recording, tier_access, &cluster_dir, &incoming)?;
             tracing::info!("installed a snapshot from another recorder, replacing all local files");
         } else if incoming.exists() {
             // The snapshot is incomplete.
@@ -53,10 +53,15 @@ fn remove_outgoing_copies(cluster_dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn install(recording: &Path, cluster_dir: &Path, incoming: &Path) -> Result<(), ClusterError> {
+fn install(
+    recording: &Path,
+    tier_access: TierAccess,
+    cluster_dir: &Path,
+    incoming: &Path,
+) -> Result<(), ClusterError> {
     let Some(ready) = files::read::<Ready>(&incoming.join(READY_FILE))? else { return Ok(()) };
     let staged = incoming.join(RECORDING_DIR);
-    if let Some(tier) = find_tier(recording)
+    if let Some(tier) = tier_access.find(recording)
         && outdates_tier(recording, &staged, &ready)
     {
         tier.mark_outdated().map_err(io::Error::other).map_err(ClusterError::io(recording))?;

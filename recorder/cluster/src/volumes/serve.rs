@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
-use tidewire_store::volumes::{Item, ReadAt, RemoteFile, find_tier};
+use tidewire_store::volumes::{Item, ReadAt, RemoteFile};
 use tidewire_store::{Problem, Store, StoreError};
 
 /// How long an unread file stays open. The recording may have removed it meanwhile.
@@ -69,7 +69,8 @@ fn tier_files(store: &Store, volume: u64) -> Result<Option<Vec<RemoteFile>>, Ser
         .volumes()
         .iter()
         .any(|state| state.volume.id == volume && state.volume.away.is_some());
-    let Some(tier) = find_tier(store.dir()).filter(|tier| is_offloaded && tier.holds(volume))
+    let Some(tier) =
+        store.tier_access().find(store.dir()).filter(|tier| is_offloaded && tier.holds(volume))
     else {
         return Ok(None);
     };

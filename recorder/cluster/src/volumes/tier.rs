@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use tidewire_store::volumes::{RemoteVolumes, VolumeState, find_tier};
+use tidewire_store::volumes::{RemoteVolumes, VolumeState};
 
 use super::PlacementCommand;
 use crate::raft::idempotency::IdempotencyKeys;
@@ -18,7 +18,7 @@ impl Recorder {
         if let Some(tier) = self.volumes.tier.get() {
             return Some(tier.clone());
         }
-        let found = find_tier(self.dir.parent()?)?;
+        let found = self.tier_access.find(self.dir.parent()?)?;
         Some(self.volumes.tier.get_or_init(|| found).clone())
     }
 

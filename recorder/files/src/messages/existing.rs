@@ -21,7 +21,7 @@ pub struct ExistingSamples {
 
 impl ExistingSamples {
     pub fn new(store: &Store) -> Result<Self, FilesError> {
-        Ok(Self { reader: StoreReader::open(store.dir())?, topics: HashMap::new() })
+        Ok(Self { reader: store.reader_without_peers()?, topics: HashMap::new() })
     }
 
     /// Removes and returns the sequence numbers of a writer. A topic is scanned on first use.

@@ -76,7 +76,7 @@ impl ClusterFeed {
         let (sender, remote_commits) = sync_channel(MAX_QUEUED_COMMITS);
         let feed = Self {
             local_feed: store.subscribe().into(),
-            groups: store.replicator().and_then(|replicator| replicator.shards()).map(Groups::new),
+            groups: store.replicated_log().and_then(|log| log.shards()).map(Groups::new),
             remote_commits: remote_commits.into(),
             sender,
             lost: Arc::default(),

@@ -10,6 +10,7 @@ mod check;
 mod continuous;
 mod execute;
 mod handle;
+mod options;
 pub mod outline;
 mod plan;
 mod planner;
@@ -30,11 +31,12 @@ use std::sync::{Arc, OnceLock, mpsc};
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use futures::executor::block_on;
 use tidewire_store::TopicSummary;
-use tidewire_store::replication::Replicator;
+use tidewire_store::replication::Replication;
 use tokio::runtime::Runtime;
 
 pub use check::{check_influxql, check_sql};
 pub use handle::TableHandle;
+pub use options::EngineOptions;
 use plan::{ColumnLayout, PlannedStatement};
 pub use running::Running;
 use runtime::{IdleThreads, is_last_task, new_runtime, shut_down};
@@ -50,7 +52,7 @@ use crate::output::{Encoder, Encoding, Format, Table};
 use crate::source::ReadScope;
 use crate::source::shards::Attempt;
 use crate::sql::limits::Cancellation;
-use crate::sql::{Shortcut, default_memory, numbered, parameter_names};
+use crate::sql::{Shortcut, numbered, parameter_names};
 use crate::{distributed, influxql};
 
 /// Runs SQL and InfluxQL queries on one recording.
@@ -99,13 +101,19 @@ impl Engine {
     ///
     /// Its statements share half of the memory that is free now, see [`Engine::open_within`].
     pub fn open(dir: impl AsRef<Path>) -> Result<Self, QueryError> {
-        Self::open_within(dir, default_memory())
+        Self::open_with(dir, EngineOptions::default())
     }
 
     /// Opens the recording with `memory` bytes for sorts, groups, joins and collected results.
     /// Beyond that, sorts and groups spill to `TMPDIR` or `/var/tmp`, and other operators fail.
     pub fn open_within(dir: impl AsRef<Path>, memory: usize) -> Result<Self, QueryError> {
-        let state = EngineState::new(dir.as_ref(), memory)?;
+        Self::open_with(dir, EngineOptions::default().with_memory(memory))
+    }
+
+    /// Opens a recording that may have data outside its folder: in a tier, or in other replica
+    /// groups.
+    pub fn open_with(dir: impl AsRef<Path>, options: EngineOptions) -> Result<Self, QueryError> {
+        let state = EngineState::new(dir.as_ref(), options)?;
         // An unreadable recording fails here, and not only with the first statement.
         state.local_catalog(&ReadScope::all())?;
         Ok(Self {
@@ -135,8 +143,8 @@ impl Engine {
     }
 
     /// Reads the volumes that this recorder does not store from those that do.
-    pub fn with_replicator(self, replicator: Arc<dyn Replicator>) -> Self {
-        self.state.pool.set_replicator(replicator);
+    pub fn with_replication(self, replication: Replication) -> Self {
+        self.state.pool.set_replication(replication);
         self
     }
 

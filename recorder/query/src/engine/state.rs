@@ -9,14 +9,15 @@ use std::sync::{Arc, OnceLock};
 
 use tidewire_influxql::SourceError;
 use tidewire_store::StoreError;
-use tidewire_store::replication::shards::{self, Share};
+use tidewire_store::replication::shards::{ShardAccess, Share};
 
+use super::options::EngineOptions;
 use crate::distributed::Coordinator;
 use crate::error::QueryError;
 use crate::rollup;
 use crate::source::shards::{Attempt, ClusterSession, Groups};
 use crate::source::{Catalog, ReadScope, ReaderPool, SqlNameCache};
-use crate::sql::{MemoryBudget, Sessions, Shortcut};
+use crate::sql::{MemoryBudget, Sessions, Shortcut, default_memory};
 
 /// How often a query starts again after a file has moved or its recorder has failed.
 const MAX_FILE_RETRIES: usize = 3;
@@ -24,6 +25,7 @@ const MAX_FILE_RETRIES: usize = 3;
 pub(super) struct EngineState {
     pub dir: PathBuf,
     pub pool: Arc<ReaderPool>,
+    shards: ShardAccess,
     pub memory: MemoryBudget,
     /// This is set if the engine has peers that store the same rows.
     pub coordinator: OnceLock<Coordinator>,
@@ -40,7 +42,7 @@ pub(super) struct EngineState {
 #[derive(Debug, thiserror::Error)]
 enum ClusterUnreachable {
     #[error("{0}")]
-    NotFound(String),
+    NotFound(std::io::Error),
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("no recorder of the cluster responds, or they need TIDEWIRE_CLUSTER_SECRET")]
@@ -48,11 +50,12 @@ enum ClusterUnreachable {
 }
 
 impl EngineState {
-    pub fn new(dir: &Path, memory: usize) -> Result<Self, QueryError> {
+    pub fn new(dir: &Path, options: EngineOptions) -> Result<Self, QueryError> {
         Ok(Self {
             dir: dir.to_owned(),
-            pool: Arc::new(ReaderPool::new(dir.to_owned())),
-            memory: MemoryBudget::new(memory)?,
+            pool: Arc::new(ReaderPool::new(dir.to_owned(), options.tier)),
+            shards: options.shards,
+            memory: MemoryBudget::new(options.memory.unwrap_or_else(default_memory))?,
             coordinator: OnceLock::new(),
             reads_own_share_only: OnceLock::new(),
             disabled_shortcuts: OnceLock::new(),
@@ -118,7 +121,7 @@ impl EngineState {
         let groups = match self.pool.groups.get() {
             Some(groups) => groups,
             None => {
-                let found = shards::find(&self.dir).map_err(ClusterUnreachable::NotFound)?;
+                let found = self.shards.connect(&self.dir).map_err(ClusterUnreachable::NotFound)?;
                 self.pool.groups.get_or_init(|| Groups::new(found))
             }
         };

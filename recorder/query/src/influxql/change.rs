@@ -26,8 +26,8 @@ pub(super) fn apply(
 ) -> Result<(), QueryError> {
     let store = &*open.store;
     // A change is checked against all that was acknowledged before it.
-    if let Some(replicator) = store.replicator() {
-        replicator.catch_up();
+    if let Some(log) = store.replicated_log() {
+        log.catch_up();
     }
     let names = &match statement {
         // These check no names, so they need not ask the other groups of a cluster for theirs.

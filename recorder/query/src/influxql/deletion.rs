@@ -11,6 +11,7 @@ use std::sync::Arc;
 use tidewire_influxql::statement::{Expr, Literal, Op, Statement, Which};
 use tidewire_influxql::{Options, QueryError, affected, predicate};
 use tidewire_store::deletion::{Deletion, Term, Text};
+use tidewire_store::volumes::TierAccess;
 use tidewire_store::{TableName, Tables};
 
 use super::database::DatabaseSource;
@@ -51,7 +52,8 @@ pub fn deletion_from(
     (table, is_topic): (&TableName, bool),
     statement: &Statement,
 ) -> Result<Deletion, QueryError> {
-    let snapshot = Arc::new(ReaderPool::new(dir.to_owned())).snapshot(&ReadScope::all());
+    let snapshot = Arc::new(ReaderPool::new(dir.to_owned(), TierAccess::default()))
+        .snapshot(&ReadScope::all());
     let catalog = Catalog::new(snapshot.map_err(read_error)?);
     deletion_in(&catalog, &TableId::from_store(table, is_topic), statement)
 }

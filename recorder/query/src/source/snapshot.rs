@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use tidewire_store::replication::Replicator;
+use tidewire_store::replication::{ReplicaVolumes, Replication};
+use tidewire_store::volumes::TierAccess;
 use tidewire_store::{
     Chunk, InstanceReader, Leaves, SharedLeaves, StoreError, StoreReader, Tables, TopicSummary,
 };
@@ -56,9 +57,10 @@ impl SeriesGrowth {
 #[derive(Debug)]
 pub(crate) struct ReaderPool {
     dir: PathBuf,
+    tier: TierAccess,
     idle: Mutex<Vec<(StoreReader, SeriesGrowth)>>,
     /// Reads the volumes that this recorder does not store.
-    replicator: OnceLock<Arc<dyn Replicator>>,
+    volumes: OnceLock<Arc<dyn ReplicaVolumes>>,
     /// Set once the recording is known to be a share of a cluster, or may become one.
     pub(crate) groups: OnceLock<Arc<Groups>>,
     /// Counts files that were gone when a query opened them.
@@ -68,36 +70,37 @@ pub(crate) struct ReaderPool {
 }
 
 impl ReaderPool {
-    pub(crate) fn new(dir: PathBuf) -> Self {
+    pub(crate) fn new(dir: PathBuf, tier: TierAccess) -> Self {
         Self {
             dir,
+            tier,
             idle: Mutex::default(),
-            replicator: OnceLock::new(),
+            volumes: OnceLock::new(),
             groups: OnceLock::new(),
             moved_files: Arc::default(),
             by_samples: AtomicBool::default(),
         }
     }
 
-    /// Connects the pool to a cluster. Only the first replicator counts.
-    pub(crate) fn set_replicator(&self, replicator: Arc<dyn Replicator>) {
-        if let Some(shards) = replicator.shards() {
+    /// Connects the pool to a cluster. Only the first call counts.
+    pub(crate) fn set_replication(&self, replication: Replication) {
+        if let Some(shards) = replication.log.shards() {
             self.groups.get_or_init(|| Groups::new(shards));
         }
-        self.replicator.get_or_init(|| replicator);
+        self.volumes.get_or_init(|| replication.volumes);
 
-        // The idle readers may have been opened without a replicator.
+        // The idle readers may have been opened without the cluster.
         self.idle().clear();
     }
 
     pub(crate) fn is_replica(&self) -> bool {
-        self.replicator.get().is_some()
+        self.volumes.get().is_some()
     }
 
     /// Increases when a file becomes unreadable because it has moved or its recorder has failed. A
     /// query that failed meanwhile is retried.
     pub(crate) fn lost_files(&self) -> u64 {
-        let remote = self.replicator.get().map_or(0, |replicator| replicator.lost());
+        let remote = self.volumes.get().map_or(0, |volumes| volumes.lost_files());
         remote + self.moved_files.load(Ordering::Acquire)
     }
 
@@ -111,7 +114,12 @@ impl ReaderPool {
                 (reader, growth)
             }
             None => {
-                let reader = StoreReader::open_among(&self.dir, self.replicator.get().cloned())?;
+                let reader = match self.volumes.get() {
+                    Some(volumes) => {
+                        StoreReader::open_replica(&self.dir, self.tier, volumes.clone())?
+                    }
+                    None => StoreReader::open_tiered(&self.dir, self.tier)?,
+                };
                 (reader, SeriesGrowth::new())
             }
         };

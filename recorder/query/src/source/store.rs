@@ -29,9 +29,9 @@ pub(crate) struct OpenStore {
 
 impl OpenStore {
     pub fn new(store: Arc<Store>) -> Self {
-        let pool = Arc::new(ReaderPool::new(store.dir().to_owned()));
-        if let Some(replicator) = store.replicator() {
-            pool.set_replicator(replicator);
+        let pool = Arc::new(ReaderPool::new(store.dir().to_owned(), store.tier_access()));
+        if let Some(replication) = store.replication() {
+            pool.set_replication(replication);
         }
         Self { store, pool }
     }
@@ -42,11 +42,11 @@ impl OpenStore {
         scope: &ReadScope,
         attempt: &Arc<Attempt>,
     ) -> Result<Option<Catalog>, StoreError> {
-        // The store may have got its replicator after the pool was created.
+        // The store may have joined its cluster after the pool was created.
         if !self.pool.is_replica()
-            && let Some(replicator) = self.store.replicator()
+            && let Some(replication) = self.store.replication()
         {
-            self.pool.set_replicator(replicator);
+            self.pool.set_replication(replication);
         }
         let Some(groups) = self.pool.groups.get() else { return Ok(None) };
         let session = ClusterSession::start(groups, attempt, scope.is_partial())?;

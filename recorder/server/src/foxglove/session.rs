@@ -91,7 +91,7 @@ pub fn run(
 
 /// Opens a snapshot of the recording.
 pub(super) fn open_snapshot(store: &Store) -> Result<StoreReader, StoreError> {
-    StoreReader::open_among(store.dir(), store.replicator())
+    store.reader()
 }
 
 impl FoxgloveSession {

@@ -53,7 +53,7 @@ pub async fn get(Authorized { context, caller, .. }: Authorized<PerRequest>) -> 
 /// What needs a person although the server still works.
 fn warnings(context: &ServerContext, damage: &[Problem]) -> Vec<String> {
     let damaged = damage.first().map(|problem| format!("the recording is damaged: {problem}"));
-    let cluster = context.store.replicator().and_then(|replicator| replicator.condition());
+    let cluster = context.cluster().and_then(|cluster| cluster.membership.condition());
     let mut warnings = Vec::from_iter(damaged);
     warnings.extend(context.store.activity().failures());
     warnings.extend(cluster.into_iter().flat_map(|cluster| cluster.warnings));

@@ -122,8 +122,7 @@ fn current_metrics(context: &ServerContext) -> Vec<Metric> {
     let mut metrics = server_metrics(context, &stats);
     metrics.extend(host_metrics(context));
     metrics.extend(topic_metrics(&stats));
-    if let Some(cluster) = context.store.replicator().and_then(|replicator| replicator.condition())
-    {
+    if let Some(cluster) = context.cluster().and_then(|cluster| cluster.membership.condition()) {
         metrics.extend(cluster_metrics(&cluster));
     }
     if let Some(alerting) = &context.embedding.alerting {

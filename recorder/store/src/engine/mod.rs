@@ -38,7 +38,7 @@ use tidewire_table::part::Cache;
 use crate::base::{
     FORMAT_VERSION, JOURNAL, Manifest, PARTS, StoreError, StoreOptions, WorkerStatus, mount,
 };
-use crate::index::LateRows;
+use crate::index::{LateRows, TierAccess};
 use crate::journal::queue::CommitQueue;
 use crate::lock::WriterLock;
 use crate::recovery::{RecoveredJournal, Recovery, log_recovery, recover};
@@ -80,6 +80,7 @@ impl Engine {
     pub fn start(
         dir: PathBuf,
         options: StoreOptions,
+        tier: TierAccess,
         existed: bool,
         lock: WriterLock,
         clock: Option<Arc<AtomicI64>>,
@@ -88,7 +89,7 @@ impl Engine {
         let manifest = open_folder(&dir, &options, existed)?;
         let options = StoreOptions { partition: manifest.partition, ..options };
         let period_ns = period_ns(&manifest);
-        let recovered = recover(&dir, &options, period_ns)?;
+        let recovered = recover(&dir, tier, &options, period_ns)?;
         log_recovery(&dir, &recovered.report);
         if let Some(kind) = mount::remote(&dir) {
             tracing::warn!(
@@ -143,6 +144,7 @@ impl Engine {
             abandoned: AtomicBool::new(false),
             commit_interval: Mutex::new(options.commit_interval),
             options,
+            tier,
             period_ns,
             dir,
         });

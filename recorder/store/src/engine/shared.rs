@@ -21,7 +21,7 @@ use super::rewrite_lock::RewriteLock;
 use super::state::EngineState;
 use crate::base::{Activity, Problem, StoreError, StoreOptions, WorkerStatus, now_ns};
 use crate::catalog::{Retention, cutoff};
-use crate::index::{Entry, Index, LateRows, Rollup};
+use crate::index::{Entry, Index, LateRows, Rollup, TierAccess};
 use crate::rows::{RowFile, Shipping, Tables};
 use crate::samples::Plan;
 
@@ -30,6 +30,7 @@ pub struct Shared {
     // Configuration.
     pub dir: PathBuf,
     pub options: StoreOptions,
+    pub tier: TierAccess,
     /// The current value of [`StoreOptions::commit_interval`].
     pub commit_interval: Mutex<Duration>,
     /// The time that one shard of format 1 spans.

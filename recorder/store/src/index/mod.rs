@@ -30,7 +30,7 @@ pub(crate) use late_rows::LateRows;
 pub use listing::{Listing, TableEntry};
 pub(crate) use marks::{AllMarks, Marks, Rolled, rollup_table, source_of};
 pub(crate) use ranges::{Ranges, floor};
-pub(crate) use remote::{RemoteVolumes, Removal, SampleTest};
+pub(crate) use remote::{RemoteVolumes, Removal, SampleTest, TierAccess};
 pub(crate) use remote_file::{Item, RemoteFile, RemoteFiles, SeriesSummary, TopicName};
 pub(crate) use rollup::{ROWS, Rollup, Windows};
 pub(crate) use volumes::{Content, Stamp, Volume, VolumeState, Volumes};

@@ -105,14 +105,33 @@ impl Removal<'_> {
 /// Finds the holder of the offloaded volumes of a recording that is not in a cluster.
 pub type Find = fn(&Path) -> Option<Arc<dyn RemoteVolumes>>;
 
-static FIND: OnceLock<Find> = OnceLock::new();
+/// How a store or a reader finds the volumes that its recording has moved to a *tier*, an object
+/// store. `tidewire_tiers::TIERS` finds them. With the default, reading such data is an error.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TierAccess(Option<Find>);
 
-/// Sets the finder for all recordings that this process opens. Only the first call counts.
-pub fn set_remote_finder(find: Find) {
-    FIND.get_or_init(|| find);
+impl TierAccess {
+    pub const fn new(find: Find) -> Self {
+        Self(Some(find))
+    }
+
+    /// The tier of the recording in `dir`, once it has one.
+    pub fn find(self, dir: &Path) -> Option<Arc<dyn RemoteVolumes>> {
+        let find = INSTALLED.get().copied().or(self.0)?;
+        find(dir)
+    }
 }
 
-/// The holder of a recording's offloaded volumes in an object store, if it has such a tier.
+/// Programs written for version 0.1 install one finder for their whole process.
+static INSTALLED: OnceLock<Find> = OnceLock::new();
+
+/// Overrides every [`TierAccess`] in this process. Only the first call counts.
+#[doc(hidden)]
+pub fn set_remote_finder(find: Find) {
+    INSTALLED.get_or_init(|| find);
+}
+
+/// The tier of a recording, according to [`set_remote_finder`].
 pub fn find(dir: &Path) -> Option<Arc<dyn RemoteVolumes>> {
-    FIND.get().and_then(|find| find(dir))
+    TierAccess::default().find(dir)
 }

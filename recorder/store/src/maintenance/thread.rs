@@ -11,6 +11,7 @@ use super::compaction::{CALM_INTERVAL, Compactor};
 use super::retention::RetentionMemo;
 use crate::base::{StoreError, StoreOptions, Work};
 use crate::engine::{Engine, Shared};
+use crate::index::TierAccess;
 use crate::lock::WriterLock;
 
 /// How often an idle thread checks for work.
@@ -68,11 +69,16 @@ pub fn maintain_now(shared: &Arc<Shared>) -> Result<(), StoreError> {
 }
 
 /// Opens an existing recording with this thread and the default options, for an offline tool.
-pub(super) fn start_engine(dir: &Path, lock: WriterLock) -> Result<Engine, StoreError> {
+pub(super) fn start_engine(
+    dir: &Path,
+    tier: TierAccess,
+    lock: WriterLock,
+) -> Result<Engine, StoreError> {
     let existed = true;
     Engine::start(
         dir.to_owned(),
         StoreOptions::default(),
+        tier,
         existed,
         lock,
         None,

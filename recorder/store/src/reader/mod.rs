@@ -52,7 +52,7 @@ use std::sync::Arc;
 
 use crate::base::{Manifest, Problem, StoreError};
 use crate::catalog::TopicMeta;
-use crate::index::RemoteVolumes;
+use crate::index::{RemoteVolumes, TierAccess};
 use crate::rows::Tables;
 use order::Receptions;
 use range::TimeRange;
@@ -86,16 +86,22 @@ impl StoreReader {
     /// [`StoreError::NotARecording`], [`StoreError::NewerVersion`], [`StoreError::Manifest`], or
     /// the catalog is unreadable. A damaged data file is not an error here: see [`Self::problems`].
     pub fn open(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
-        Self::open_with(dir.as_ref(), None)
+        Self::open_tiered(dir, TierAccess::default())
     }
 
-    /// Opens a recording whose offloaded volumes, if it has any, are read from `source`.
+    /// Opens a recording like [`Self::open`], with the data that it has moved to a tier.
+    pub fn open_tiered(dir: impl AsRef<Path>, tier: TierAccess) -> Result<Self, StoreError> {
+        Self::open_with(dir.as_ref(), tier, None)
+    }
+
+    /// Opens a recording whose offloaded volumes are read from `source`, or else from its tier.
     pub(crate) fn open_with(
         dir: &Path,
+        tier: TierAccess,
         source: Option<Arc<dyn RemoteVolumes>>,
     ) -> Result<Self, StoreError> {
         let manifest = Manifest::read(dir)?;
-        let snapshot = Snapshot::empty(dir, &manifest);
+        let snapshot = Snapshot::empty(dir, &manifest, tier);
         snapshot.tables.borrowed.set_source(source);
 
         let mut reader = Self {

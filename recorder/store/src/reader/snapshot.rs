@@ -18,7 +18,7 @@ use crate::base::{Manifest, PartitionBy, StoreError};
 use crate::catalog::{SeriesMeta, TopicMeta};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::read::{View, read};
-use crate::index::{Content, Entry, Stamp};
+use crate::index::{Content, Entry, Stamp, TierAccess};
 use crate::rows::{Borrowed, TableState};
 use crate::samples::{Plan, RemoteSampleFile, SampleFile, SampleSource};
 use crate::v1::{ShardKey, Watermark, period_ns};
@@ -69,7 +69,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// The snapshot before the first refresh.
-    pub fn empty(dir: &Path, manifest: &Manifest) -> Self {
+    pub fn empty(dir: &Path, manifest: &Manifest, tier: TierAccess) -> Self {
         Self {
             dir: dir.to_owned(),
             through: 0,
@@ -84,7 +84,7 @@ impl Snapshot {
             period_ns: period_ns(manifest),
             partition: manifest.partition,
             shards: BTreeMap::new(),
-            tables: TableState { borrowed: Borrowed::of(dir), ..TableState::default() },
+            tables: TableState { borrowed: Borrowed::of(dir, tier), ..TableState::default() },
             registry: Arc::default(),
             cache: Arc::new(Cache::shared()),
             corrections: 0,

@@ -15,7 +15,7 @@ use tidewire_table::part::{Cache, Part};
 use super::{Recovery, coverage};
 use crate::base::{INDEX, JOURNAL, LIVE_COPY, Problem, StoreError, StoreOptions, UNLISTED};
 use crate::files::Files;
-use crate::index::{self, Entry, Index, Kind, Listing, RESTORE, TableEntry, Volumes};
+use crate::index::{self, Entry, Index, Kind, Listing, RESTORE, TableEntry, TierAccess, Volumes};
 use crate::journal::segment;
 use crate::rows::Borrowed;
 use crate::samples::SampleFile;
@@ -25,6 +25,7 @@ use crate::samples::SampleFile;
 /// `segments` are the contents of the journal's files.
 pub fn open_index(
     dir: &Path,
+    tier: TierAccess,
     options: &StoreOptions,
     registry: &Registry,
     volumes: &Volumes,
@@ -35,11 +36,11 @@ pub fn open_index(
         Err(StoreError::Damaged { file, offset, what }) => {
             let remedy = "it is rebuilt from the files that it listed; check the disk";
             report.problems.push(Problem::new(&file, offset, what, remedy));
-            rebuild_index(dir, options, registry, None, report)?
+            rebuild_index(dir, tier, options, registry, None, report)?
         }
         Ok(listing) => {
             if check_needs_rebuild(dir, &listing, segments, &mut report.problems)? {
-                rebuild_index(dir, options, registry, Some(listing), report)?
+                rebuild_index(dir, tier, options, registry, Some(listing), report)?
             } else {
                 listing
             }
@@ -112,6 +113,7 @@ fn remove_unlisted_files(
 /// leaves the old index or none, so the next opening repeats this.
 fn rebuild_index(
     dir: &Path,
+    tier: TierAccess,
     options: &StoreOptions,
     registry: &Registry,
     old: Option<Listing>,
@@ -119,7 +121,7 @@ fn rebuild_index(
 ) -> Result<Listing, StoreError> {
     let files = &*options.files;
     let earlier_problems = report.problems.len();
-    let mut listing = Listing::renew(dir, registry, old, &mut report.problems)?;
+    let mut listing = Listing::renew(dir, tier, registry, old, &mut report.problems)?;
 
     // Rows before the journal's first segment are in the files that were found.
     let segments = segment::list(&dir.join(JOURNAL))?;
@@ -166,6 +168,7 @@ impl Listing {
     /// retention policies are lost. Each unreadable file adds one problem.
     pub fn rebuild(
         dir: &Path,
+        tier: TierAccess,
         registry: &Registry,
         problems: &mut Vec<Problem>,
     ) -> Result<Self, StoreError> {
@@ -196,7 +199,7 @@ impl Listing {
                 None => {}
             }
         }
-        listing.add_offloaded_tables(dir, registry, &cache);
+        listing.add_offloaded_tables(dir, tier, registry, &cache);
 
         listing.parts.retain(|entry| !replaced.contains(&entry.number));
         listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
@@ -227,8 +230,14 @@ impl Listing {
 
     /// Lists the tables in the offloaded volumes that can be reached, since a table may have no
     /// local rows. In a cluster, replication restores such tables.
-    fn add_offloaded_tables(&mut self, dir: &Path, registry: &Registry, cache: &Arc<Cache>) {
-        let remote = Borrowed::of(dir);
+    fn add_offloaded_tables(
+        &mut self,
+        dir: &Path,
+        tier: TierAccess,
+        registry: &Registry,
+        cache: &Arc<Cache>,
+    ) {
+        let remote = Borrowed::of(dir, tier);
         let Ok(volumes) = Volumes::read(dir) else { return };
         for (volume, content) in volumes.away() {
             let Ok(files) = remote.tables(volume, &content) else { continue };
@@ -247,11 +256,12 @@ impl Listing {
     /// Rebuilds the listing, and keeps the databases and tables of a readable `old` one.
     pub fn renew(
         dir: &Path,
+        tier: TierAccess,
         registry: &Registry,
         old: Option<Self>,
         problems: &mut Vec<Problem>,
     ) -> Result<Self, StoreError> {
-        let mut listing = Self::rebuild(dir, registry, problems)?;
+        let mut listing = Self::rebuild(dir, tier, registry, problems)?;
         if let Some(old) = old {
             listing.databases = old.databases;
             listing.marks = old.marks;

@@ -16,7 +16,7 @@ use tidewire_table::Registry;
 
 use crate::base::{JOURNAL, Problem, StoreError, StoreOptions};
 use crate::catalog::{self, Catalog};
-use crate::index::{Index, Kind, Listing, Rollup, Volumes};
+use crate::index::{Index, Kind, Listing, Rollup, TierAccess, Volumes};
 use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER, Head, SegmentFile};
 use crate::rows::{Borrowed, Parts, TableState};
@@ -56,6 +56,7 @@ pub struct RecoveredJournal {
 /// Recovers the recording in `dir`. `period_ns` locates its shards, if it began in format 1.
 pub fn recover(
     dir: &Path,
+    tier: TierAccess,
     options: &StoreOptions,
     period_ns: i64,
 ) -> Result<Recovered, StoreError> {
@@ -72,7 +73,7 @@ pub fn recover(
     let registry = Arc::new(Registry::default());
     let volumes = Volumes::read(dir)?;
     let contents: Vec<&[u8]> = segments.iter().map(|segment| &segment.bytes[..]).collect();
-    let index = open_index(dir, options, &registry, &volumes, &contents, &mut report)?;
+    let index = open_index(dir, tier, options, &registry, &volumes, &contents, &mut report)?;
     let listing = &index.listing;
 
     let mut deferred = DeferredFiles::default();
@@ -87,7 +88,7 @@ pub fn recover(
         catalog.reserve(last_in_shards.max(last_journalled_series(&segments)));
     }
 
-    let mut tables = flushed_tables(dir, listing, volumes);
+    let mut tables = flushed_tables(dir, tier, listing, volumes);
     let mut samples = SampleBuffers::default();
     let replay = JournalReplay {
         options,
@@ -154,10 +155,10 @@ fn last_journalled_series(segments: &[LoadedSegment]) -> Option<u32> {
 }
 
 /// The state of the tables before the replay, with only the rows that are in files.
-fn flushed_tables(dir: &Path, listing: &Listing, volumes: Volumes) -> TableState {
+fn flushed_tables(dir: &Path, tier: TierAccess, listing: &Listing, volumes: Volumes) -> TableState {
     TableState {
         volumes: volumes.into(),
-        borrowed: Borrowed::of(dir),
+        borrowed: Borrowed::of(dir, tier),
         rollups: Rollup::read(dir).into(),
         marks: listing.marks.clone(),
         catalog: listing.catalog().into(),

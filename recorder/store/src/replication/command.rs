@@ -1,4 +1,4 @@
-//! The data that a store hands to its replicator for the replicated log, beside plain batches of
+//! The data that a store hands to the replicated log, beside plain batches of
 //! rows.
 //!
 //! Every replica has to understand it, so none of it has ids that are local to a store.

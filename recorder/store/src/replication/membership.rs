@@ -1,4 +1,4 @@
-//! What a replicator reports about the members of its cluster, for status pages and health checks.
+//! What a cluster reports about its members, for status pages and health checks.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

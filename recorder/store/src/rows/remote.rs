@@ -12,8 +12,9 @@ use parking_lot::{Mutex, RwLock};
 use super::file::RowFile;
 use crate::base::StoreError;
 use crate::catalog::Named;
-use crate::index::remote::find;
-use crate::index::{Content, RemoteFile, RemoteFiles, RemoteVolumes, TopicName, Volume};
+use crate::index::{
+    Content, RemoteFile, RemoteFiles, RemoteVolumes, TierAccess, TopicName, Volume,
+};
 use crate::samples::RemoteSampleFile;
 
 /// The open files of one kind, by volume id.
@@ -30,6 +31,7 @@ struct OpenVolume<F> {
 #[derive(Debug, Default)]
 pub struct Borrowed {
     dir: PathBuf,
+    pub(crate) tier: TierAccess,
     source: RwLock<Option<Arc<dyn RemoteVolumes>>>,
     tables: OpenFiles<RowFile>,
     samples: OpenFiles<RemoteSampleFile>,
@@ -37,8 +39,8 @@ pub struct Borrowed {
 
 impl Borrowed {
     /// An empty cache for the recording in `dir`.
-    pub fn of(dir: &Path) -> Arc<Self> {
-        Arc::new(Self { dir: dir.to_owned(), ..Self::default() })
+    pub fn of(dir: &Path, tier: TierAccess) -> Arc<Self> {
+        Arc::new(Self { dir: dir.to_owned(), tier, ..Self::default() })
     }
 
     pub fn set_source(&self, source: Option<Arc<dyn RemoteVolumes>>) {
@@ -52,7 +54,7 @@ impl Borrowed {
             return known;
         }
 
-        let found = find(&self.dir)?;
+        let found = self.tier.find(&self.dir)?;
         // A source that was set meanwhile wins.
         Some(self.source.write().get_or_insert(found).clone())
     }

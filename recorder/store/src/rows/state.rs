@@ -98,7 +98,7 @@ impl TableState {
     /// Snapshots keep their handles.
     pub(crate) fn close_files(&mut self, dir: &Path) {
         self.parts = self.parts.unopened().into();
-        let borrowed = Borrowed::of(dir);
+        let borrowed = Borrowed::of(dir, self.borrowed.tier);
         borrowed.set_source(self.borrowed.source());
         self.borrowed = borrowed;
     }

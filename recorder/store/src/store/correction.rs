@@ -1,6 +1,6 @@
 //! The methods of [`Store`] that correct stored rows: deleting by value, renaming and dropping.
 //!
-//! A single recorder does all in [`Store::correct`]. In a cluster, the replicator has every replica
+//! A single recorder does all in [`Store::correct`]. In a cluster, the log has every replica
 //! [check](Store::check_correction) the correction, commits it to the log, and has each
 //! [apply](Store::apply_correction) it.
 
@@ -17,9 +17,9 @@ impl Store {
     /// # Errors
     /// [`StoreError::Uncorrectable`] before anything has changed, or the disk fails.
     pub fn correct(&self, correction: &Correction) -> Result<(), StoreError> {
-        if let Some(replicator) = self.replicator() {
+        if let Some(log) = self.replicated_log() {
             correction.validate()?;
-            return replicator.correct(correction);
+            return log.commit_correction(correction);
         }
         self.mark_sources()?;
         self.shared.correct(correction, None)?;

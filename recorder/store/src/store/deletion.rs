@@ -1,6 +1,6 @@
 //! The methods of [`Store`] that delete rows and samples.
 //!
-//! A single recorder deletes at once. A replica hands the deletion to its replicator, and applies
+//! A single recorder deletes at once. A replica hands the deletion to its cluster, and applies
 //! it when it comes back from the log.
 
 use std::ops::RangeInclusive;
@@ -32,11 +32,11 @@ impl Store {
             self.await_rollups(&predicate)?;
         }
 
-        let Some(replicator) = self.replicator() else {
+        let Some(log) = self.replicated_log() else {
             return self.shared.delete_where(&predicate, false).map(drop);
         };
         let resolved = self.resolve_deletion(&predicate)?;
-        replicator.delete(deletion.clone(), resolved)
+        log.commit_deletion(deletion.clone(), resolved)
     }
 
     /// Spells out the series that a deletion selects now, for replicas of a release without
@@ -137,11 +137,11 @@ impl Store {
         series: &[u32],
         times: &RangeInclusive<i64>,
     ) -> Result<(), StoreError> {
-        let Some(replicator) = self.replicator() else {
+        let Some(log) = self.replicated_log() else {
             return self.shared.delete(name, series, times);
         };
         match deletion_of_series(&self.shared, name, series, times) {
-            Some(change) => replicator.change(change),
+            Some(change) => log.commit_change(change),
             None => Ok(()),
         }
     }

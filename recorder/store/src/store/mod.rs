@@ -57,9 +57,11 @@ use crate::base::{Manifest, StoreError, StoreOptions};
 use crate::catalog::tables::Catalog;
 use crate::catalog::{Policy, TopicId, TopicMeta};
 use crate::engine::{Engine, Shared, WriteOrigin, prepare_folder};
+use crate::index::TierAccess;
 use crate::lock::WriterLock;
 use crate::maintenance::thread::run_maintenance_thread;
-use crate::replication::Replicator;
+use crate::reader::StoreReader;
+use crate::replication::ClusterServices;
 use crate::replication::command::Change;
 use crate::rows::Tables;
 use write_hook::Hooks;
@@ -90,8 +92,8 @@ pub struct Store {
     events: events::EventTables,
     /// Numbers the series of rows that are parsed here but may be stored by another replica group.
     staging: Arc<Registry>,
-    /// In a cluster, writes go here first and are applied once they are committed.
-    replicator: RwLock<Option<Arc<dyn Replicator>>>,
+    /// In a cluster, writes go to its log first and are applied once they are committed.
+    cluster: RwLock<Option<ClusterServices>>,
 }
 
 impl Store {
@@ -104,7 +106,16 @@ impl Store {
     /// [`StoreError::NotEmpty`] for a folder with other files, [`StoreError::Damaged`] if a file
     /// that recovery needs is unreadable.
     pub fn open(dir: impl AsRef<Path>, options: StoreOptions) -> Result<Self, StoreError> {
-        Self::open_with(dir.as_ref().to_owned(), options, None)
+        Self::open_tiered(dir, options, TierAccess::default())
+    }
+
+    /// Opens a recording like [`Self::open`], with the data that it moves to a tier.
+    pub fn open_tiered(
+        dir: impl AsRef<Path>,
+        options: StoreOptions,
+        tier: TierAccess,
+    ) -> Result<Self, StoreError> {
+        Self::open_with(dir.as_ref().to_owned(), options, tier, None)
     }
 
     /// Opens a recording for a simulation. Retention and rollups use `clock`, in ns since the Unix
@@ -114,7 +125,7 @@ impl Store {
         options: StoreOptions,
         clock: Arc<AtomicI64>,
     ) -> Result<Self, StoreError> {
-        Self::open_with(dir.as_ref().to_owned(), options, Some(clock))
+        Self::open_with(dir.as_ref().to_owned(), options, TierAccess::default(), Some(clock))
     }
 
     /// Opens a recording without compaction and retention, so that it keeps rows that are old by
@@ -127,19 +138,21 @@ impl Store {
     fn open_with(
         dir: PathBuf,
         options: StoreOptions,
+        tier: TierAccess,
         clock: Option<Arc<AtomicI64>>,
     ) -> Result<Self, StoreError> {
         options.check()?;
         let existed = prepare_folder(&dir, &options)?;
         let lock = WriterLock::take(&dir)?;
-        let engine = Engine::start(dir, options, existed, lock, clock, run_maintenance_thread)?;
+        let engine =
+            Engine::start(dir, options, tier, existed, lock, clock, run_maintenance_thread)?;
         Ok(Self {
             shared: engine.shared.clone(),
             staging: Registry::staging(engine.shared.registry()).into(),
             engine,
             hooks: Hooks::default(),
             events: Default::default(),
-            replicator: RwLock::default(),
+            cluster: RwLock::default(),
         })
     }
 
@@ -150,6 +163,27 @@ impl Store {
 
     pub fn dir(&self) -> &Path {
         &self.shared.dir
+    }
+
+    /// The access that the store was [opened](Self::open_tiered) with.
+    pub fn tier_access(&self) -> TierAccess {
+        self.shared.tier
+    }
+
+    /// Opens a reader of all that is acknowledged, whether it is on the disk, in the tier or on
+    /// other replicas.
+    pub fn reader(&self) -> Result<StoreReader, StoreError> {
+        match self.replication() {
+            Some(replication) => {
+                StoreReader::open_replica(self.dir(), self.tier_access(), replication.volumes)
+            }
+            None => self.reader_without_peers(),
+        }
+    }
+
+    /// Opens a reader of the disk and the tier, which never waits for another replica.
+    pub fn reader_without_peers(&self) -> Result<StoreReader, StoreError> {
+        StoreReader::open_tiered(self.dir(), self.tier_access())
     }
 
     /// Whether the recording has samples of topics, or had some.
@@ -188,17 +222,17 @@ impl Store {
     pub fn write(&self, batch: Batch) -> Result<u64, StoreError> {
         let batch = self.run_write_hook(batch)?;
         self.log_late_rows(&batch);
-        let Some(replicator) = self.replicator() else { return self.shared.write(batch) };
+        let Some(log) = self.replicated_log() else { return self.shared.write(batch) };
         self.shared.require_writable()?;
-        replicator.write(batch, None)?;
+        log.commit_batch(batch, None)?;
         // The replicated log has made the rows durable, so there is no seq to wait for.
         Ok(0)
     }
 
-    /// Replicates a change, or applies it directly if there is no replicator.
+    /// Replicates a change, or applies it directly if there is no cluster.
     fn change(&self, change: Change) -> Result<(), StoreError> {
-        match self.replicator() {
-            Some(replicator) => replicator.change(change),
+        match self.replicated_log() {
+            Some(log) => log.commit_change(change),
             None => self.apply_change(change),
         }
     }
@@ -299,7 +333,7 @@ impl Store {
     pub fn stats(&self) -> StoreStats {
         let mut stats = self.shared.stats();
         if stats.refusal.is_none() {
-            stats.refusal = self.replicator().and_then(|replicator| replicator.trouble());
+            stats.refusal = self.replicated_log().and_then(|log| log.error());
         }
         stats
     }
@@ -347,8 +381,8 @@ impl Store {
     }
 
     /// Appends a sample and returns its journal seq. It is durable once [`Self::acknowledged`] has
-    /// reached that. Blocks under backpressure. It does not replicate: use [`Replicator::captured`]
-    /// for that.
+    /// reached that. Blocks under backpressure. It does not replicate: use
+    /// [`commit_captured`](crate::replication::ReplicatedLog::commit_captured) for that.
     ///
     /// If a [`WriteHook`](crate::WriteHook) rejects the sample, the seq is that of the hook's
     /// findings.

@@ -1,6 +1,6 @@
-//! The methods of [`Store`] that a [`Replicator`] works with.
+//! The methods of [`Store`] that a cluster works with.
 //!
-//! With a replicator, a write is not stored at once. The replicator commits it to the cluster's
+//! In a cluster, a write is not stored at once. The cluster commits it to its replicated
 //! log, and then calls one of the `apply_` methods on every replica. The `_packed` methods let one
 //! replica flush rows and ship its files to the others.
 
@@ -16,30 +16,41 @@ use super::Store;
 use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
 use crate::engine::{ExpiryOrder, WriteOrigin};
-use crate::index::RemoteVolumes;
-use crate::replication::Replicator;
 use crate::replication::checksum::{ReplicaSnapshot, Scope};
 use crate::replication::command::{Change, IdempotencyKey, WriteOutcome};
 use crate::replication::samples::Samples;
+use crate::replication::{ClusterServices, ReplicatedLog, Replication, cluster_source};
 use crate::rows::{OnPacked, ShippedFile, to_bytes};
 
 impl Store {
-    /// Sends every later write through the replicator before it is applied. `None` turns
-    /// replication off.
-    pub fn set_replicator(&self, replicator: Option<Arc<dyn Replicator>>) {
-        let source =
-            replicator.clone().map(|replicator| Arc::new(replicator) as Arc<dyn RemoteVolumes>);
-        self.shared.state.lock().tables.borrowed.set_source(source);
-        self.shared.is_replica.store(replicator.is_some(), Ordering::Release);
-        *self.replicator.write() = replicator;
+    /// Sends every later write through the cluster's log before it is applied, and reads offloaded
+    /// volumes through the cluster. `None` turns replication off.
+    pub fn set_cluster(&self, cluster: Option<ClusterServices>) {
+        let volumes = cluster.as_ref().map(|cluster| cluster.replication.volumes.clone());
+        self.shared.state.lock().tables.borrowed.set_source(volumes.map(cluster_source));
+        self.shared.is_replica.store(cluster.is_some(), Ordering::Release);
+        *self.cluster.write() = cluster;
     }
 
     pub fn is_replicated(&self) -> bool {
-        self.replicator.read().is_some()
+        self.cluster.read().is_some()
     }
 
-    pub fn replicator(&self) -> Option<Arc<dyn Replicator>> {
-        self.replicator.read().clone()
+    /// The log and the remote files of this store, if it is a replica.
+    pub fn replication(&self) -> Option<Replication> {
+        self.cluster.read().as_ref().map(|cluster| cluster.replication.clone())
+    }
+
+    /// The log that commits this store's writes, if it is a replica.
+    pub fn replicated_log(&self) -> Option<Arc<dyn ReplicatedLog>> {
+        self.cluster.read().as_ref().map(|cluster| cluster.replication.log.clone())
+    }
+
+    /// Returns what [`Self::set_cluster`] was given. It is for released functions that get nothing
+    /// but a store. Other code gets the services from the cluster.
+    #[doc(hidden)]
+    pub fn attached_cluster(&self) -> Option<ClusterServices> {
+        self.cluster.read().clone()
     }
 
     /// Replicates a batch unless one with this idempotency key was written before. Without
@@ -49,10 +60,10 @@ impl Store {
         batch: &mut Batch,
         key: IdempotencyKey,
     ) -> Result<Option<WriteOutcome>, StoreError> {
-        let Some(replicator) = self.replicator() else { return Ok(None) };
+        let Some(log) = self.replicated_log() else { return Ok(None) };
         self.shared.require_writable()?;
         let batch = self.run_write_hook(std::mem::replace(batch, self.batch()))?;
-        replicator.write(batch, Some(key)).map(Some)
+        log.commit_batch(batch, Some(key)).map(Some)
     }
 
     /// Applies a committed batch and returns its journal seq.

@@ -16,7 +16,7 @@ use super::Store;
 use crate::base::StoreError;
 use crate::catalog::tables::Database;
 use crate::catalog::{TopicId, TopicMeta};
-use crate::reader::{Scan, StoreReader};
+use crate::reader::Scan;
 use crate::replication::command::Change;
 use crate::replication::restore::{Description, Part, invalid};
 use crate::replication::samples::Samples;
@@ -67,8 +67,8 @@ impl Store {
             Part::Samples(_) => {}
         }
 
-        if let Some(replicator) = self.replicator() {
-            return replicator.restore(part);
+        if let Some(log) = self.replicated_log() {
+            return log.commit_restore(part);
         }
         self.restore_locally(part)
     }
@@ -173,7 +173,7 @@ impl Store {
     fn find_samples(&self, samples: &[(TopicId, Sample)]) -> Result<Vec<bool>, StoreError> {
         // A reader sees only what is on disk.
         self.sync()?;
-        let reader = StoreReader::open_among(self.dir(), self.replicator())?;
+        let reader = self.reader()?;
 
         let mut is_stored = Vec::with_capacity(samples.len());
         for same_topic in samples.chunk_by(|(one, _), (other, _)| one == other) {

@@ -220,7 +220,7 @@ impl MarkSurvey<'_> {
     }
 
     fn reader(&self) -> Option<&StoreReader> {
-        let open = || StoreReader::open_among(self.store.dir(), self.store.replicator()).ok();
+        let open = || self.store.reader().ok();
         self.reader.get_or_init(open).as_ref()
     }
 }

@@ -111,7 +111,7 @@ impl Store {
     /// The state now, for [`Self::write_rollups`]. Snapshots that are taken afterwards have all
     /// rows up to it.
     pub fn rollup_basis(&self) -> Result<Basis, StoreError> {
-        let entry = self.replicator().map_or(0, |replicator| replicator.reached());
+        let entry = self.replicated_log().map_or(0, |log| log.applied_index());
         let deletions =
             self.between_deletions(|| self.shared.deletion_count.load(Ordering::Acquire));
         self.sync()?;
@@ -127,17 +127,17 @@ impl Store {
             return Ok(false);
         }
 
-        match self.replicator() {
+        match self.replicated_log() {
             None => {
                 self.shared.write(batch)?;
             }
-            Some(replicator) => {
+            Some(log) => {
                 // IMPORTANT: the log may have a deletion before these rows, and applying it needs
                 // this lock.
                 drop(deleting);
                 let Some(batch) = to_bytes(batch)? else { return Ok(true) };
                 self.shared.require_writable()?;
-                match replicator.rollups(batch, basis.entry)? {
+                match log.commit_rollups(batch, basis.entry)? {
                     Some(entry) => basis.entry = entry,
                     None => return Ok(false),
                 }

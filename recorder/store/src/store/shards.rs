@@ -19,7 +19,6 @@ use crate::catalog::TopicId;
 use crate::deletion::predicate::{Deletion, Predicate};
 use crate::engine::WriteOrigin;
 use crate::index::Kind;
-use crate::reader::StoreReader;
 use crate::replication::shards::{GroupId, MovedMarks, ShardMap, Shards, transfer};
 
 /// Beyond this, a recorder forgets the series that it has parsed for all groups.
@@ -31,7 +30,7 @@ const COLUMNS_TIMEOUT: Duration = Duration::from_secs(1);
 impl Store {
     /// The groups of its cluster, if there has ever been more than one.
     pub fn shards(&self) -> Option<Arc<dyn Shards>> {
-        let shards = self.replicator()?.shards()?;
+        let shards = self.replicated_log()?.shards()?;
         let has_always_been_alone = matches!(shards.map(), Ok(None));
         if has_always_been_alone { None } else { Some(shards) }
     }
@@ -108,7 +107,7 @@ impl Store {
         send: &mut transfer::Send<'_>,
     ) -> Result<(), StoreError> {
         self.sync()?;
-        let open = || StoreReader::open_among(self.dir(), self.replicator());
+        let open = || self.reader();
         let reader = self.between_deletions(open)?;
         transfer::export(&reader, map, own_group, send)
     }

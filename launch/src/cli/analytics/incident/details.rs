@@ -11,6 +11,7 @@ use tidewire_capture::snapshots::Snapshot;
 use tidewire_detect::StateDir;
 use tidewire_idl::{InstanceState, TypeSupport};
 use tidewire_store::StoreReader;
+use tidewire_tiers::TIERS;
 use tidewire_types::event::{Incident, IncidentExplanation};
 
 use super::{Detector, DetectorConnection, show, unknown_incident};
@@ -82,9 +83,10 @@ fn find(
     ShowArgs { id, dir, detector }: &ShowArgs,
 ) -> anyhow::Result<(Incident, Vec<IncidentExplanation>)> {
     let recording = match dir {
-        Some(dir) => {
-            Some(StoreReader::open(dir).with_context(|| format!("cannot read {}", dir.display()))?)
-        }
+        Some(dir) => Some(
+            StoreReader::open_tiered(dir, TIERS)
+                .with_context(|| format!("cannot read {}", dir.display()))?,
+        ),
         None => None,
     };
     if let Some(state) = &detector.state {

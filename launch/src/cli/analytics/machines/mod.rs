@@ -12,6 +12,7 @@ use tidewire_csv::{Options, Reading};
 use tidewire_files::rows::{Kind, Survey};
 use tidewire_models::Model;
 use tidewire_store::StoreReader;
+use tidewire_tiers::TIERS;
 use tidewire_types::line::read_tags;
 
 use crate::base::{Progress, Usage, output};
@@ -90,7 +91,7 @@ pub fn table_of_file(input: &Path, recording: &Path) -> Option<String> {
     if !input.is_file() {
         return None;
     }
-    let reader = StoreReader::open(recording).ok()?;
+    let reader = StoreReader::open_tiered(recording, TIERS).ok()?;
     Some(only_table(&reader)?.to_string())
 }
 

@@ -10,6 +10,7 @@ use tidewire_detect::is_measurement;
 use tidewire_files::rows::Survey;
 use tidewire_replay::{Selection, Source, Timeline};
 use tidewire_store::{StoreReader, TableName};
+use tidewire_tiers::TIERS;
 use tidewire_types::line::{RowRef, ScalarRef};
 
 use crate::cli::analytics::input::point_column;
@@ -40,7 +41,7 @@ pub fn only_table(reader: &StoreReader) -> Option<TableName> {
 
 /// Reads a file that was imported into this recording.
 pub fn survey_imported(dir: &Path) -> Option<Survey> {
-    let reader = StoreReader::open(dir).ok()?;
+    let reader = StoreReader::open_tiered(dir, TIERS).ok()?;
     let table = only_table(&reader)?;
     let tables = reader.tables();
     let view = tables.view(&table, &(i64::MIN..=i64::MAX)).ok()??;

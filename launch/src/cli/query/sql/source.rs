@@ -13,6 +13,7 @@ use tidewire_query::{Engine, Format, QueryError, Table};
 use tokio::sync::oneshot;
 
 use crate::base::Usage;
+use crate::base::recording::WHOLE_RECORDING;
 use crate::cli::recording::import_cache;
 
 /// The client waits slightly longer than the server's own query timeout.
@@ -74,8 +75,8 @@ impl SourceArgs {
         let dir = self.dir.clone().unwrap_or_default();
         let dir = import_cache::folder(&dir, json)?;
         let engine = match self.memory {
-            Some(memory) => Engine::open_within(&dir, memory),
-            None => Engine::open(&dir),
+            Some(memory) => Engine::open_with(&dir, WHOLE_RECORDING.with_memory(memory)),
+            None => Engine::open_with(&dir, WHOLE_RECORDING),
         };
         let engine = engine.with_context(|| format!("cannot query {}", dir.display()))?;
         Ok(QuerySource::Folder(Arc::new(engine)))

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use tidewire_qos::names::matches;
 use tidewire_store::StoreReader;
+use tidewire_tiers::TIERS;
 
 use super::encode::Format;
 use crate::cli::recording::period::Period;
@@ -45,7 +46,7 @@ impl Args {
     /// topics.
     pub fn open_recording(&self) -> anyhow::Result<StoreReader> {
         crate::base::shards::warn_if_share(&self.dir);
-        let mut reader = StoreReader::open(&self.dir)?;
+        let mut reader = StoreReader::open_tiered(&self.dir, TIERS)?;
         let usual = || reader.usual_order(|topic| self.selects(topic));
         reader.set_order(self.period.order().unwrap_or_else(usual));
         Ok(reader)

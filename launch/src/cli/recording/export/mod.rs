@@ -13,6 +13,7 @@ mod rerun;
 mod rows;
 
 use tidewire_store::StoreReader;
+use tidewire_tiers::TIERS;
 
 pub use self::args::Args;
 use self::encode::Format;
@@ -75,7 +76,7 @@ fn to_file(args: &Args, json: bool) -> anyhow::Result<()> {
 /// all else as CSV.
 fn to_standard_output(args: &Args, json: bool) -> anyhow::Result<()> {
     if args.format.is_none() && args.sql.is_none() {
-        let topics = StoreReader::open(&args.dir)?.topics();
+        let topics = StoreReader::open_tiered(&args.dir, TIERS)?.topics();
         if topics.iter().any(|topic| args.selects(&topic.meta.name)) {
             stdio::refuse_terminal(&args.output, "MCAP (`--format csv` writes text)")?;
             return mcap::export(args, json);

@@ -10,13 +10,17 @@ use super::args::Args;
 use super::rows;
 use crate::base::Progress;
 use crate::base::output::{self, count};
+use crate::base::recording::WHOLE_RECORDING;
 
 /// Writes the file, and says what it holds and lacks.
 pub fn export(args: &Args, json: bool) -> anyhow::Result<()> {
     let reader = args.open_recording()?;
     let file = &args.output;
     let (from, to) = args.period.range.times()?;
-    let tables = rows::select_tables(&tidewire_query::Engine::open(&args.dir)?, &args.topic)?;
+    let tables = rows::select_tables(
+        &tidewire_query::Engine::open_with(&args.dir, WHOLE_RECORDING)?,
+        &args.topic,
+    )?;
     let name = crate::kinds::shared::rerun::name(&args.dir);
 
     // The progress callback has to be `Sync`.

@@ -19,6 +19,7 @@ use super::columns::{is_decimal, with_tags_marked};
 use super::encode::{Format, RowWriter};
 use super::patterns;
 use crate::base::output::{self, count};
+use crate::base::recording::WHOLE_RECORDING;
 use crate::base::{Progress, error};
 
 struct ExportedFile {
@@ -36,7 +37,7 @@ struct ExportedFile {
 
 /// Exports one table, topic or query result.
 pub fn export_file(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
-    let engine = Engine::open(&args.dir)?;
+    let engine = Engine::open_with(&args.dir, WHOLE_RECORDING)?;
     let source = if args.sql.is_some() { None } else { Some(only_table(&engine, args, format)?) };
     let mut progress = Progress::new(json);
     let written = write(&engine, source.as_ref(), args, format, &args.output, &mut progress)?;
@@ -61,7 +62,7 @@ fn only_table(engine: &Engine, args: &Args, format: Format) -> anyhow::Result<Ta
 pub fn export_folder(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
     let dir = &args.output;
     fs::create_dir_all(dir).with_context(|| format!("cannot make the folder {}", dir.display()))?;
-    let engine = Engine::open(&args.dir)?;
+    let engine = Engine::open_with(&args.dir, WHOLE_RECORDING)?;
     let mut progress = Progress::new(json);
     let mut exports = Vec::new();
     let mut taken_stems = HashSet::new();

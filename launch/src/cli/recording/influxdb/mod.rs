@@ -15,6 +15,7 @@ use tidewire_client::{Client, ClientError, ClientOptions};
 use tidewire_files::rows::influx::copy::{CopyError, Plan, Position, Selection, Source};
 use tidewire_store::{Store, StoreOptions};
 use tidewire_text::duration::Backoff;
+use tidewire_tiers::TIERS;
 
 use super::{import, interrupt};
 use crate::base::{AlreadyReported, Progress, Remedy, Usage, output, shards};
@@ -58,7 +59,7 @@ pub fn run(args: &import::Args, json: bool) -> anyhow::Result<()> {
         Selection { database: url.database, policy: url.policy, rename, replace: args.replace };
     let plan = plan(&source, &selection)?;
 
-    let store = Store::open(dir, StoreOptions::default());
+    let store = Store::open_tiered(dir, StoreOptions::default(), TIERS);
     let store = store.with_context(|| format!("cannot import into {}", dir.display()))?;
     interrupt::on_interrupt(RESUME_HINT)?;
     let mut progress = Progress::new(json);

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::{Participant, now_ns};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Profile;
-use tidewire_store::{Store, StoreReader};
+use tidewire_store::Store;
 
 use super::shared::RecorderState;
 use crate::cluster_feed::ClusterFeed;
@@ -116,7 +116,7 @@ impl RecorderWorker {
             Some(durable_options) => {
                 // The reader is opened before anything is recorded, so that new samples reach the
                 // service through its feed only.
-                let recording = StoreReader::open(store.dir())?;
+                let recording = store.reader_without_peers()?;
                 Some(DurabilityThread::start(
                     participant,
                     recording,

@@ -87,10 +87,10 @@ struct SessionGuard {
 impl ShardWorker {
     /// Starts to accept connections. Returns `None` if the store is in no cluster.
     pub fn start(store: &Arc<Store>) -> Option<Self> {
-        let replicator = store.replicator()?;
-        let shards = replicator.shards()?;
-        let pool = ReaderPool::new(store.dir().to_owned());
-        pool.set_replicator(replicator);
+        let replication = store.replication()?;
+        let shards = replication.log.shards()?;
+        let pool = ReaderPool::new(store.dir().to_owned(), store.tier_access());
+        pool.set_replication(replication);
         let worker = Arc::new(WorkerState {
             store: Arc::downgrade(store),
             pool: pool.into(),
@@ -205,7 +205,7 @@ impl WorkerState {
     /// The worker's store, if that belongs to `group`.
     fn store(&self, group: GroupId) -> WorkerReply<Arc<Store>> {
         let store = self.store.upgrade().ok_or_else(|| Failure::unavailable("it is stopping"))?;
-        let shards = store.replicator().and_then(|replicator| replicator.shards());
+        let shards = store.replicated_log().and_then(|log| log.shards());
         match shards.map(|shards| shards.own_group()) {
             Some(Some(own_group)) if own_group == group => Ok(store),
             // This recorder's version of the map has no group for it.
@@ -236,10 +236,10 @@ impl WorkerState {
     ) -> WorkerReply<Opened> {
         let store = self.store(group)?;
         let state = self.sql()?.state.clone();
-        let replicator = store.replicator().ok_or(Failure::OtherMap)?;
-        let shards = replicator.shards().ok_or(Failure::OtherMap)?;
-        replicator.catch_up();
-        if !replicator.wait_for(position) {
+        let log = store.replicated_log().ok_or(Failure::OtherMap)?;
+        let shards = log.shards().ok_or(Failure::OtherMap)?;
+        log.catch_up();
+        if !log.wait_for(position) {
             return Err(Failure::unavailable("it is behind its group"));
         }
 
@@ -259,7 +259,7 @@ impl WorkerState {
         let session = self.next_session.fetch_add(1, Ordering::Relaxed);
         self.sessions.lock().insert(session, Arc::new(PinnedSnapshot::new(catalog, state)));
         let description = if known_digest == Some(digest) { None } else { Some(description) };
-        Ok(Opened { session, position: replicator.reached(), digest, description })
+        Ok(Opened { session, position: log.applied_index(), digest, description })
     }
 
     /// Takes a snapshot while the store has exactly the rows of `group` under a version of the map.

@@ -9,6 +9,7 @@ use super::Compactor;
 use super::picker::MergeThreshold;
 use crate::base::{INDEX, Manifest, StoreError, disk_bytes};
 use crate::engine::Shared;
+use crate::index::TierAccess;
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::write::shrink;
 use crate::lock::WriterLock;
@@ -54,6 +55,15 @@ pub struct Compacted {
 /// [`Store::open`](crate::Store::open).
 pub fn compact(
     dir: impl AsRef<Path>,
+    progress: impl FnMut(usize),
+) -> Result<Compacted, StoreError> {
+    compact_tiered(dir, TierAccess::default(), progress)
+}
+
+/// Compacts like [`compact`] a recording that may have moved data to a tier.
+pub fn compact_tiered(
+    dir: impl AsRef<Path>,
+    tier: TierAccess,
     mut progress: impl FnMut(usize),
 ) -> Result<Compacted, StoreError> {
     let dir = dir.as_ref();
@@ -61,7 +71,7 @@ pub fn compact(
     let lock = WriterLock::take(dir)?;
     let before = disk_bytes(dir);
 
-    let engine = start_engine(dir, lock)?;
+    let engine = start_engine(dir, tier, lock)?;
     engine.shared.seal_all()?;
     let files_before = engine.shared.listed_file_count();
     engine.shared.compact_all(&mut progress)?;

@@ -91,7 +91,8 @@ impl Repair<'_> {
     fn rebuild_outdated(&mut self, old: Listing) -> Result<Listing, StoreError> {
         self.correct_directories()?;
         let mut problems = Vec::new();
-        let listing = Listing::renew(self.dir, &Registry::default(), Some(old), &mut problems)?;
+        let listing =
+            Listing::renew(self.dir, self.tier, &Registry::default(), Some(old), &mut problems)?;
         self.remove_unreadable_files(problems, &[])?;
         Ok(listing)
     }
@@ -101,7 +102,8 @@ impl Repair<'_> {
         let salvaged = Listing::salvage(self.dir);
         self.correct_directories()?;
         let mut problems = Vec::new();
-        let mut listing = Listing::renew(self.dir, &Registry::default(), None, &mut problems)?;
+        let mut listing =
+            Listing::renew(self.dir, self.tier, &Registry::default(), None, &mut problems)?;
 
         listing.databases = salvaged.databases;
         listing.marks = salvaged.marks;

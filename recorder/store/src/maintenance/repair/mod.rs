@@ -43,6 +43,7 @@ use super::verify::{Progress, is_set_aside, verify};
 use crate::base::{JOURNAL, MANIFEST, PARTS, Problem, StoreError, disk_bytes};
 use crate::catalog::Catalog;
 use crate::files::OsFiles;
+use crate::index::TierAccess;
 use crate::lock::WriterLock;
 use crate::v1::period_ns;
 use aside::Quarantine;
@@ -79,6 +80,16 @@ pub struct Repaired {
 pub fn repair(
     dir: impl AsRef<Path>,
     options: &RepairOptions,
+    progress: impl FnMut(Progress),
+) -> Result<Repaired, StoreError> {
+    repair_tiered(dir, TierAccess::default(), options, progress)
+}
+
+/// Repairs like [`repair`]. A rebuilt index also gets the tables whose rows are all in the tier.
+pub fn repair_tiered(
+    dir: impl AsRef<Path>,
+    tier: TierAccess,
+    options: &RepairOptions,
     mut progress: impl FnMut(Progress),
 ) -> Result<Repaired, StoreError> {
     let dir = dir.as_ref();
@@ -86,6 +97,7 @@ pub fn repair(
     let lock = if options.dry_run { WriterLock::look(dir)? } else { Some(WriterLock::take(dir)?) };
     let mut repair = Repair {
         dir,
+        tier,
         types: &options.types,
         period_ns: period_ns(&manifest),
         catalog: Catalog::default(),
@@ -111,7 +123,7 @@ pub fn repair(
         return Ok(Repaired::default());
     }
     if needs_replay {
-        replay_journal(dir, lock)?;
+        replay_journal(dir, tier, lock)?;
     } else {
         drop(lock);
     }
@@ -123,8 +135,8 @@ pub fn repair(
 }
 
 /// Opens and closes the recording, which moves the readable records of the journal into files.
-fn replay_journal(dir: &Path, lock: WriterLock) -> Result<(), StoreError> {
-    start_engine(dir, lock)?.shut()?;
+fn replay_journal(dir: &Path, tier: TierAccess, lock: WriterLock) -> Result<(), StoreError> {
+    start_engine(dir, tier, lock)?.shut()?;
     // The engine keeps damaged segments under another name, but the quarantine has them already.
     for path in files_set_aside(dir)? {
         fs::remove_file(&path).map_err(StoreError::io(&path, "remove"))?;
@@ -135,6 +147,7 @@ fn replay_journal(dir: &Path, lock: WriterLock) -> Result<(), StoreError> {
 /// A running repair. Each file of this folder adds the methods of one step.
 struct Repair<'a> {
     dir: &'a Path,
+    tier: TierAccess,
     types: &'a [TypeDescriptor],
     /// The period of the shards of format 1.
     period_ns: i64,

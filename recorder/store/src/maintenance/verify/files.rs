@@ -12,7 +12,7 @@ use super::VerifyReport;
 use super::block::check_block;
 use crate::base::{Problem, StoreError};
 use crate::catalog::Catalog;
-use crate::index::{Entry, Kind, Listing};
+use crate::index::{Entry, Kind, Listing, TierAccess};
 use crate::rows::table_error;
 use crate::samples::{Encoding, Plan, SampleFile};
 
@@ -33,7 +33,8 @@ pub fn read_listing(dir: &Path, report: &mut VerifyReport) -> Result<Listing, St
         Err(StoreError::Damaged { file, offset, what }) => {
             let remedy = "the next writer rebuilds the index from the files that it listed";
             report.problems.push(Problem::new(&file, offset, what, remedy));
-            Listing::rebuild(dir, &Registry::default(), &mut report.problems)
+            // A tier would add only the names of tables, which are not verified.
+            Listing::rebuild(dir, TierAccess::default(), &Registry::default(), &mut report.problems)
         }
         other => other,
     }

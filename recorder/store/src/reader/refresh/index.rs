@@ -74,7 +74,12 @@ fn read_or_rebuild_listing(
         Err(StoreError::Damaged { file, offset, what }) => {
             let remedy = "what it lists is read from the files; the next writer rebuilds it";
             log_once(problems, Problem::new(&file, offset, what, remedy));
-            Listing::rebuild(&snapshot.dir, &snapshot.registry, problems)
+            Listing::rebuild(
+                &snapshot.dir,
+                snapshot.tables.borrowed.tier,
+                &snapshot.registry,
+                problems,
+            )
         }
         other => other,
     }

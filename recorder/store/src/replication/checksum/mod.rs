@@ -147,7 +147,7 @@ impl Shared {
         if !topics.is_empty() {
             // Samples are read through the files and the journal.
             self.sync()?;
-            samples = Some(StoreReader::open(&self.dir)?);
+            samples = Some(StoreReader::open_tiered(&self.dir, self.tier)?);
         }
 
         // This replica may have received its files from one that has removed more, and should know

@@ -175,16 +175,34 @@ impl Share {
 /// Connects to the cluster that a folder is a share of.
 pub type FindShards = fn(&Path) -> Result<Arc<dyn Shards>, String>;
 
-/// The cluster crate depends on this one, so the program has to supply the function.
-static FINDER: OnceLock<FindShards> = OnceLock::new();
+/// How queries on a folder reach the other groups of its cluster. `tidewire_cluster::SHARDS`
+/// connects to them. With the default, a result has only that folder's share, and says so.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ShardAccess(Option<FindShards>);
 
-/// Lets queries on a folder see all groups of its cluster. Only the first call counts.
+impl ShardAccess {
+    pub const fn new(find: FindShards) -> Self {
+        Self(Some(find))
+    }
+
+    /// Connects to the cluster of a folder.
+    pub fn connect(self, dir: &Path) -> io::Result<Arc<dyn Shards>> {
+        match INSTALLED.get().copied().or(self.0) {
+            Some(find) => find(dir).map_err(io::Error::other),
+            None => Err(io::Error::other("this program does not connect to clusters")),
+        }
+    }
+}
+
+/// Programs written for version 0.1 install one finder for their whole process.
+static INSTALLED: OnceLock<FindShards> = OnceLock::new();
+
+/// Overrides every [`ShardAccess`] in this process. Only the first call counts.
 pub fn set_finder(find: FindShards) {
-    FINDER.get_or_init(|| find);
+    INSTALLED.get_or_init(|| find);
 }
 
 /// Connects to the cluster of a folder, with the function given to [`set_finder`].
 pub fn find(dir: &Path) -> Result<Arc<dyn Shards>, String> {
-    let finder = FINDER.get().ok_or("this program does not connect to clusters")?;
-    finder(dir)
+    ShardAccess::default().connect(dir).map_err(|error| error.to_string())
 }

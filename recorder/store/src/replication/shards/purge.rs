@@ -121,7 +121,7 @@ impl Shared {
         // A reader sees only what is on disk.
         self.sync()?;
         let remote_volumes = self.state.lock().tables.borrowed.source();
-        let reader = StoreReader::open_with(&self.dir, remote_volumes)?;
+        let reader = StoreReader::open_with(&self.dir, self.tier, remote_volumes)?;
 
         let topics = reader.topics().into_iter().filter(|topic| {
             let extent = topic.first.zip(topic.last);

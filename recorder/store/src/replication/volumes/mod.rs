@@ -4,8 +4,8 @@
 //! volume yet into a new one. From then on no file spans two volumes. Replicas have the same data
 //! in each volume, whatever their files look like. A replica that need not hold a volume
 //! [offloads](crate::Store::offload_volume) it, and reads it [from a
-//! peer](super::Replicator::borrow) when a query needs it. Outside a cluster, [`set_remote_finder`]
-//! provides the remote files.
+//! peer](super::ReplicaVolumes::open_remote_volume) when a query needs it. Outside a cluster, a
+//! [`TierAccess`] provides the remote files.
 
 pub(crate) mod local;
 mod offload;
@@ -14,7 +14,9 @@ mod status;
 
 #[doc(hidden)]
 pub use crate::index::remote::find as find_tier;
-pub use crate::index::remote::{Find, RemoteVolumes, Removal, SampleTest, set_remote_finder};
+pub use crate::index::remote::{
+    Find, RemoteVolumes, Removal, SampleTest, TierAccess, set_remote_finder,
+};
 pub use crate::index::remote_file::{Item, RemoteFile, RemoteFiles, SeriesSummary, TopicName};
 pub use crate::index::volumes::{Content, Volume, VolumeState, Volumes, has_more};
 pub use crate::samples::packer::SamplePacker;

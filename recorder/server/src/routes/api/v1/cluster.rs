@@ -4,14 +4,13 @@
 //! groups. A *volume* is a time range of old data, which only some recorders of its group keep. To
 //! *drain* a recorder or a group is to move its data to the others, and `stay` cancels that.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::response::{IntoResponse, Response};
 use hyper::StatusCode;
 use serde_json::{Value, json};
 use tidewire_store::replication::shards::GroupChange;
-use tidewire_store::replication::{MembershipError, Placement, PlacementChange, Replicator};
+use tidewire_store::replication::{ClusterServices, MembershipError, Placement, PlacementChange};
 
 use crate::api_error::ApiError;
 use crate::auth::{Authorized, ClusterAdmin, Read};
@@ -33,22 +32,21 @@ const VERIFY_POLL_INTERVAL: Duration = Duration::from_millis(50);
     )
 )]
 pub async fn get(Authorized { context, .. }: Authorized<Read>) -> Result<Response, ApiError> {
-    let Some(replicator) = context.store.replicator() else {
+    let Some(cluster) = context.cluster() else {
         return Ok(response::json(&json!({ "recorders": [] })));
     };
-    let report =
-        call_cluster(replicator, move |replicator| cluster_report(&context, replicator)).await?;
+    let report = call_cluster(cluster, move |cluster| cluster_report(&context, cluster)).await?;
     Ok(response::json(&report))
 }
 
-fn cluster_report(context: &ServerContext, replicator: &dyn Replicator) -> Value {
+fn cluster_report(context: &ServerContext, cluster: &ClusterServices) -> Value {
     let recorders: Vec<Recorder> =
-        replicator.members_with_damage().into_iter().map(Into::into).collect();
-    let Placement { copies, after_s, volumes } = replicator.shares();
+        cluster.membership.members_with_damage().into_iter().map(Into::into).collect();
+    let Placement { copies, after_s, volumes } = cluster.placement.placement();
     let mut report = sharding_report(context);
 
     let mut warnings = context.store.activity().failures();
-    if let Some(condition) = replicator.condition() {
+    if let Some(condition) = cluster.membership.condition() {
         warnings.extend(condition.failing_peers);
     }
     report["warnings"] = warnings.into();
@@ -105,7 +103,7 @@ pub async fn post(
     Authorized { context, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let replicator = require_cluster(&context)?;
+    let cluster = require_cluster(&context)?;
     for (parameter, stays) in [("drain_group", false), ("stay_group", true)] {
         if let Some(name) = parameters.get(parameter).map(str::to_owned) {
             return change_groups(&context, GroupChange::Drain { name, stays }).await;
@@ -113,7 +111,9 @@ pub async fn post(
     }
 
     let change = placement_change(&parameters)?;
-    change_response(call_cluster(replicator, move |replicator| replicator.arrange(change)).await?)
+    change_response(
+        call_cluster(cluster, move |cluster| cluster.placement.change_placement(change)).await?,
+    )
 }
 
 fn placement_change(parameters: &Parameters) -> Result<PlacementChange, ApiError> {
@@ -162,11 +162,13 @@ pub async fn delete(
     Authorized { context, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let replicator = require_cluster(&context)?;
+    let cluster = require_cluster(&context)?;
     let Some(address) = parameters.get("address").map(str::to_owned) else {
         return Err(ApiError::new(400, "specify the recorder: ?address=127.0.0.1:9003"));
     };
-    change_response(call_cluster(replicator, move |replicator| replicator.remove(&address)).await?)
+    change_response(
+        call_cluster(cluster, move |cluster| cluster.membership.remove_member(&address)).await?,
+    )
 }
 
 /// Removes a group of a sharded cluster.
@@ -205,13 +207,13 @@ pub async fn verify(
     Authorized { context, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let replicator = require_cluster(&context)?;
+    let cluster = require_cluster(&context)?;
     // A new id has 53 bits, which every JSON parser keeps exact.
     let id = parameters.integer("id")?.unwrap_or_else(|| rand::random::<u64>() >> 11);
     let began = Instant::now();
     while began.elapsed() < VERIFY_TIMEOUT {
         let polled =
-            call_cluster(replicator.clone(), move |replicator| replicator.compare_replicas(id))
+            call_cluster(cluster.clone(), move |cluster| cluster.membership.compare_replicas(id))
                 .await?;
         if let Some(groups) = polled {
             let is_ok = groups.iter().all(|group| group.is_ok());
@@ -231,8 +233,8 @@ async fn change_groups(context: &ServerContext, change: GroupChange) -> Result<R
     change_response(call_cluster(require_cluster(context)?, move |_| shards.change(change)).await?)
 }
 
-fn require_cluster(context: &ServerContext) -> Result<Arc<dyn Replicator>, ApiError> {
-    context.store.replicator().ok_or_else(|| ApiError::new(409, "this server is not in a cluster"))
+fn require_cluster(context: &ServerContext) -> Result<ClusterServices, ApiError> {
+    context.cluster().ok_or_else(|| ApiError::new(409, "this server is not in a cluster"))
 }
 
 fn change_response(changed: Result<(), MembershipError>) -> Result<Response, ApiError> {
@@ -247,9 +249,9 @@ fn change_response(changed: Result<(), MembershipError>) -> Result<Response, Api
 
 /// Runs on a blocking thread: the peers may be slow to respond.
 async fn call_cluster<T: Send + 'static>(
-    replicator: Arc<dyn Replicator>,
-    call: impl FnOnce(&dyn Replicator) -> T + Send + 'static,
+    cluster: ClusterServices,
+    call: impl FnOnce(&ClusterServices) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
-    let task = tokio::task::spawn_blocking(move || call(&*replicator));
+    let task = tokio::task::spawn_blocking(move || call(&cluster));
     task.await.map_err(ApiError::internal)
 }
