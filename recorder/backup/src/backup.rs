@@ -77,7 +77,7 @@ impl Repository {
 
         let scratch = tempfile::tempdir().map_err(BackupError::io(&std::env::temp_dir()))?;
         let is_copied = |file: &DataFile| copier.copied.contains_key(&file.name);
-        let checkpoint = Checkpoint::take(dir, scratch.path(), &is_copied)?;
+        let checkpoint = Checkpoint::take_with(dir, scratch.path(), &self.companions, &is_copied)?;
         let volume_ids: Vec<u64> = offloaded(&checkpoint).collect();
         let CopiedCheckpoint { files, damage } = copier.copy_checkpoint(checkpoint)?;
         let volumes = copier.copy_volumes(&volume_ids, remote_volumes)?;

@@ -43,7 +43,7 @@ pub use backup::BackupReport;
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use error::BackupError;
-pub use groups::serve_checkpoints;
+pub use groups::{serve_checkpoints, serve_checkpoints_with};
 pub use manifest::Backup;
 pub use policy::PrunePolicy;
 pub use prune::{PruneReport, PruneStage};

@@ -7,6 +7,7 @@
 use std::collections::HashSet;
 
 use sha2::{Digest, Sha256};
+use tidewire_store::checkpoint::{Companion, RELEASED_COMPANIONS};
 use tidewire_store::json;
 use tidewire_tiers::ObjectStorage;
 
@@ -21,6 +22,8 @@ pub const CHUNKS: &str = "chunks";
 #[derive(Debug)]
 pub struct Repository {
     pub(crate) storage: ObjectStorage,
+    /// The files of other crates that a backup of a folder includes.
+    pub(crate) companions: Vec<Companion>,
 }
 
 /// The progress of a backup or a restore.
@@ -51,7 +54,15 @@ impl Repository {
     /// # Errors
     /// The address is neither, or there are no credentials.
     pub fn open(address: &str) -> Result<Self, BackupError> {
-        Ok(Self { storage: ObjectStorage::open(address)? })
+        Ok(Self {
+            storage: ObjectStorage::open(address)?,
+            companions: RELEASED_COMPANIONS.to_vec(),
+        })
+    }
+
+    /// Names the files of other crates for [`Self::back_up`], in place of those of version 0.1.
+    pub fn with_companions(self, companions: Vec<Companion>) -> Self {
+        Self { companions, ..self }
     }
 
     pub fn address(&self) -> &str {

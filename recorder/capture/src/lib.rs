@@ -42,6 +42,7 @@
 //! ```
 
 mod cluster_feed;
+mod companions;
 mod durable;
 mod error;
 mod history;
@@ -64,6 +65,7 @@ mod types;
 #[doc(hidden)]
 pub mod upload;
 
+pub use companions::COMPANIONS;
 pub use error::CaptureError;
 pub use options::{CaptureOptions, DurableOptions, SnapshotOptions, StartOptions, TopicFilter};
 pub use pause::PauseSwitch;

@@ -40,6 +40,7 @@
 mod access;
 mod any;
 mod archive;
+mod companions;
 mod content;
 mod deprecated;
 mod draft;
@@ -56,6 +57,7 @@ pub mod rows;
 pub use access::Access;
 pub use any::{FileImport, Job, import_all, import_in_turn};
 pub use archive::{Part, Report, TempSpace};
+pub use companions::COMPANIONS;
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use draft::Draft;

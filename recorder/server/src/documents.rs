@@ -16,8 +16,7 @@ use tidewire_store::json;
 use tidewire_store::store::now_ns;
 
 use crate::api_error::ApiError;
-
-const FILE: &str = "boards.json";
+use crate::companions::DOCUMENTS_FILE;
 
 /// Each collection remembers this many deletions, and forgets older ones.
 const MAX_DELETIONS: usize = 1000;
@@ -171,7 +170,7 @@ pub struct Documents {
 
 impl Documents {
     pub fn of(dir: &Path) -> Self {
-        Self { file: dir.join(FILE) }
+        Self { file: dir.join(DOCUMENTS_FILE) }
     }
 
     /// All documents and deletions, for [`Self::merge`] on another recorder. Equal contents give

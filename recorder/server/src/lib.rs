@@ -42,6 +42,7 @@ mod auth;
 mod boards;
 #[doc(hidden)]
 pub mod bus;
+mod companions;
 mod connection;
 mod connection_limit;
 mod context;
@@ -76,6 +77,7 @@ pub use auth::tokens;
 #[doc(hidden)]
 pub use boards::SavedBoards;
 pub use boards::check_board;
+pub use companions::COMPANIONS;
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use error::ServerError;

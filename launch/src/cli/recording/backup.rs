@@ -16,6 +16,7 @@ use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::RemoteVolumes;
 
 use crate::base::output::{self, bytes};
+use crate::base::recording::companions;
 use crate::base::shards::{SECRET_ENV, secret};
 use crate::base::{AlreadyReported, Progress, time};
 
@@ -71,7 +72,7 @@ pub fn run(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
         warn_if_time(place);
     }
     let place = args.repository.as_deref().or(args.old_repository.as_deref()).unwrap_or_default();
-    let repository = Repository::open(place)?;
+    let repository = Repository::open(place)?.with_companions(companions());
     let mut progress = Progress::new(json);
 
     // There is a client only if the recording belongs to a cluster.

@@ -20,6 +20,7 @@ use super::retention::{self, MaxAges, StoragePolicy};
 use super::rules::RowRules;
 use super::settings::{OwnOptions, RecorderSettings};
 use super::{memory_limit, tier};
+use crate::base::recording::companions;
 use crate::base::{NodeSpec, Stop};
 use crate::kinds::kind::{LaunchContext, ParamMap};
 
@@ -122,7 +123,7 @@ pub fn open(spec: &NodeSpec, config: DatabaseConfig) -> anyhow::Result<Database>
     let cluster = replication.start(&store, url, &settings, records_topics)?;
     let shard_worker = ShardWorker::start(&store);
     if let Some(cluster) = &cluster {
-        tidewire_backup::serve_checkpoints(&store);
+        tidewire_backup::serve_checkpoints_with(&store, companions());
         // A recorder of topics waits only if it has a retention, which may have changed meanwhile.
         if !records_topics || settings.keep() != MaxAges::default() {
             cluster.catch_up(CATCH_UP_TIMEOUT);

@@ -21,7 +21,7 @@ use crate::{Backup, BackupError, BackupReport, Progress, Repository};
 use client::{CheckpointFile, RecorderConnection, unexpected_response};
 use protocol::{Listing, Request, Response};
 
-pub use serve::serve_checkpoints;
+pub use serve::{serve_checkpoints, serve_checkpoints_with};
 
 /// How long a backup pauses when it finds the shard map changing.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);

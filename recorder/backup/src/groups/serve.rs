@@ -10,7 +10,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use tempfile::TempDir;
-use tidewire_store::checkpoint::{Checkpoint, DataFile, OpenFile, verify_other_files};
+use tidewire_store::checkpoint::{
+    Checkpoint, Companion, DataFile, OpenFile, RELEASED_COMPANIONS, verify_other_files,
+};
 use tidewire_store::replication::shards::{GroupId, Service, Shards};
 use tidewire_store::replication::{ReplicaVolumes, ReplicatedLog, Replication};
 use tidewire_store::volumes::ReadAt;
@@ -57,30 +59,38 @@ struct BackupSession {
     _scratch: Option<TempDir>,
 }
 
-/// Lets a backup on any machine of the cluster read this recorder's files. It does nothing outside
-/// a cluster.
+/// Serves checkpoints with the companions that version 0.1 had.
+#[doc(hidden)]
 pub fn serve_checkpoints(store: &Arc<Store>) {
+    serve_checkpoints_with(store, RELEASED_COMPANIONS.to_vec());
+}
+
+/// Lets a backup on any machine of the cluster read the store's files and the `companions`, which
+/// are those of other crates. It does nothing outside a cluster.
+pub fn serve_checkpoints_with(store: &Arc<Store>, companions: Vec<Companion>) {
     let Some(shards) = store.replicated_log().and_then(|log| log.shards()) else {
         return;
     };
     let store = Arc::downgrade(store);
     let accept = move |stream: TcpStream| {
         let store = store.clone();
+        let companions = companions.clone();
         // Any failure ends the connection, which the backup reports.
-        let _ =
-            std::thread::Builder::new().name("backup".into()).spawn(move || serve(&store, &stream));
+        let _ = std::thread::Builder::new()
+            .name("backup".into())
+            .spawn(move || serve(&store, &companions, &stream));
     };
     shards.accept(Service::Checkpoints, Box::new(accept));
 }
 
 /// Answers requests until the connection ends.
-fn serve(store: &Weak<Store>, mut stream: &TcpStream) -> io::Result<()> {
+fn serve(store: &Weak<Store>, companions: &[Companion], mut stream: &TcpStream) -> io::Result<()> {
     configure(stream)?;
     let mut session = BackupSession::default();
     loop {
         let mut payload = Vec::new();
         let response = match receive(stream)? {
-            Request::Open { group, version } => session.open(store, group, version),
+            Request::Open { group, version } => session.open(store, companions, group, version),
             Request::Verify { file } => Ok(Response::Damage(session.damage(file))),
             Request::Read { file, offset, length } => match session.read(file, offset, length) {
                 Ok(read) => {
@@ -111,6 +121,7 @@ fn catch_up(log: &dyn ReplicatedLog) -> Option<String> {
 /// Takes a checkpoint while the shard map has this version. Returns `None` if it has another.
 fn checkpoint_at_version(
     store: &Store,
+    companions: &[Companion],
     shards: &dyn Shards,
     group: GroupId,
     version: u64,
@@ -119,7 +130,11 @@ fn checkpoint_at_version(
     let is_copied = |_: &DataFile| false;
     let mut taken = None;
     let is_current = shards.at_version(group, version, &mut || {
-        taken = Some(store.sync().and_then(|_| Checkpoint::take(store.dir(), scratch, &is_copied)));
+        taken = Some(
+            store
+                .sync()
+                .and_then(|_| Checkpoint::take_with(store.dir(), scratch, companions, &is_copied)),
+        );
     });
     if is_current { taken.transpose() } else { Ok(None) }
 }
@@ -129,6 +144,7 @@ impl BackupSession {
     fn open(
         &mut self,
         store: &Weak<Store>,
+        companions: &[Companion],
         group: GroupId,
         version: u64,
     ) -> Result<Response, ServeError> {
@@ -137,7 +153,8 @@ impl BackupSession {
         let shards = log.shards().ok_or(ServeError::Stopping)?;
         let lag = catch_up(&*log);
         let scratch = tempfile::tempdir()?;
-        let checkpoint = checkpoint_at_version(&store, &*shards, group, version, scratch.path())?;
+        let checkpoint =
+            checkpoint_at_version(&store, companions, &*shards, group, version, scratch.path())?;
         let Some(checkpoint) = checkpoint else { return Ok(Response::OtherVersion) };
 
         let dir = store.dir().to_owned();

@@ -17,9 +17,7 @@ use tidewire_log::files::{OsFiles, if_exists, replace, sync_parent};
 use tidewire_store::{StoreError, json};
 
 use super::entry::{Snapshot, SnapshotState};
-
-/// The store's checkpoints include a file of this name.
-const FILE: &str = "snapshots.jsonl";
+use crate::companions::SNAPSHOTS_FILE;
 
 /// Fewer outdated lines are not worth rewriting the file.
 const MIN_OUTDATED_LINES: usize = 64;
@@ -29,7 +27,7 @@ const MIN_OUTDATED_LINES: usize = 64;
 static WRITE_LOCK: Mutex<()> = Mutex::new(());
 
 pub(crate) fn path(dir: &Path) -> PathBuf {
-    dir.join(FILE)
+    dir.join(SNAPSHOTS_FILE)
 }
 
 /// The finished snapshots of a recording, in the order in which they began or first arrived.

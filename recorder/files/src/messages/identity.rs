@@ -19,6 +19,7 @@ use tidewire_text::{hex, unpack};
 
 use super::records::{RECORD_HEADER_BYTES, RecordHeader};
 use crate::FilesError;
+use crate::companions::UNFINISHED_LIST;
 
 /// An identity has the size of a GUID's prefix, since it begins the GUIDs of the file's writers.
 pub type FileIdentity = [u8; 12];
@@ -29,10 +30,6 @@ const HASHED_END_BYTES: u64 = 1 << 20;
 const PLACEHOLDER_CHUNK_BYTES: u64 = 1 << 32;
 /// So much of a chunk's body includes its header.
 const MIN_CHUNK_PREFIX_BYTES: u64 = 64;
-
-/// A file in the recording that lists files imported while unfinished: each line has a length and
-/// an identity.
-const UNFINISHED_LIST: &str = "unfinished.txt";
 
 /// Returns a file's identity in a recording. A new unfinished file is added to the recording's
 /// list.

@@ -16,8 +16,7 @@ use tidewire_text::{hex, unpack};
 
 use super::RowsError;
 use super::placement::BatchPlacement;
-
-const LOG_FILE: &str = "imports.jsonl";
+use crate::companions::LOG_FILE;
 
 /// A file is identified by the beginning of its uncompressed content, since it may grow.
 const HASHED_BYTES: u64 = 64 << 10;

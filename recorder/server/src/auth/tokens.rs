@@ -35,11 +35,12 @@ use tidewire_store::manifest::MANIFEST;
 use tidewire_store::tables::matches_pattern;
 use tidewire_text::hex;
 
+use crate::companions::TOKENS_FILE;
+
 /// The prefix of every token's secret.
 pub const PREFIX: &str = "tw_";
 
 const SECRET_BYTES: usize = 24;
-const FILE: &str = "tokens.json";
 
 /// On a full disk a token is revoked by a hard link to the file, which takes no space. Its name is
 /// this prefix and the token's hash.
@@ -171,7 +172,7 @@ impl Tokens {
 
     /// The token file. It is created with the first token.
     pub fn file(&self) -> PathBuf {
-        self.dir.join(FILE)
+        self.dir.join(TOKENS_FILE)
     }
 
     /// All tokens, in order of creation.
@@ -348,7 +349,7 @@ impl Tokens {
     }
 
     fn write_atomically(&self, content: &[u8]) -> io::Result<()> {
-        let new_path = self.dir.join(format!("{FILE}.new"));
+        let new_path = self.dir.join(format!("{TOKENS_FILE}.new"));
         let mut file = OpenOptions::new()
             .write(true)
             .create(true)

@@ -6,12 +6,15 @@
 //! before it was taken.
 //!
 //! ```
-//! use tidewire_store::checkpoint::Checkpoint;
+//! use tidewire_store::checkpoint::{Checkpoint, Companion};
 //! use tidewire_store::{Store, StoreOptions};
 //!
 //! let (dir, scratch) = (tempfile::tempdir()?, tempfile::tempdir()?);
 //! let store = Store::open(dir.path(), StoreOptions::default())?;
-//! let checkpoint = Checkpoint::take(dir.path(), scratch.path(), &|_| false)?;
+//! std::fs::write(dir.path().join("notes.txt"), "new bearing")?;
+//! let companions = [Companion::File("notes.txt")];
+//! let checkpoint = Checkpoint::take_with(dir.path(), scratch.path(), &companions, &|_| false)?;
+//! assert!(checkpoint.files.iter().any(|file| file.name == "notes.txt"));
 //! assert!(checkpoint.files.iter().any(|file| file.name == "tidewire.json"));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
@@ -29,26 +32,15 @@ use crate::files::OsFiles;
 use crate::index::lmdb::DATA;
 use crate::index::{Entry, Index, Listing, Volume, Volumes, late_rows, volumes};
 use crate::journal::segment;
+use crate::v1::path::V1_FOLDER;
+
+pub use super::companion::{Companion, RELEASED_COMPANIONS};
 
 /// An attempt is repeated if the writer changes the index during it.
 const MAX_ATTEMPTS: usize = 1000;
 
-/// Metadata that is replaced or appended to. It may not be newer than the journal.
-const METADATA: [&str; 9] = [
-    late_rows::FILE,
-    volumes::FILE,
-    "rollups.json",
-    "shards.json",
-    "tokens.json",
-    "boards.json",
-    "imports.jsonl",
-    "unfinished.txt",
-    "snapshots.jsonl",
-];
-
-/// Folders whose files are only ever replaced as a whole, with the ending of their names: the
-/// shards of format 1, and the attachments and metadata of imported files.
-const REPLACED_FILES: [(&str, &str); 2] = [("shards", DATA), ("extras", ".mcap")];
+/// The store's own metadata, which is replaced or appended to.
+const METADATA: [&str; 4] = [late_rows::FILE, volumes::FILE, "rollups.json", "shards.json"];
 
 /// A data file that the index lists.
 #[derive(Clone, Debug)]
@@ -102,10 +94,22 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Takes a checkpoint. It writes a copy of the index into the empty folder `scratch`.
+    /// Takes a checkpoint with the companions that version 0.1 had.
+    #[doc(hidden)]
     pub fn take(
         dir: &Path,
         scratch: &Path,
+        is_copied: &dyn Fn(&DataFile) -> bool,
+    ) -> Result<Self, StoreError> {
+        Self::take_with(dir, scratch, RELEASED_COMPANIONS, is_copied)
+    }
+
+    /// Takes a checkpoint of the store's files and the `companions`. It writes a copy of the index
+    /// into the empty folder `scratch`.
+    pub fn take_with(
+        dir: &Path,
+        scratch: &Path,
+        companions: &[Companion],
         is_copied: &dyn Fn(&DataFile) -> bool,
     ) -> Result<Self, StoreError> {
         Manifest::read(dir)?;
@@ -115,7 +119,7 @@ impl Checkpoint {
             let listing = Listing::read(dir)?;
             let data: Vec<DataFile> = listing.parts.iter().copied().map(DataFile::new).collect();
             let missing = secured.add(dir, &data, is_copied)?;
-            let mut files = open_metadata(dir)?;
+            let mut files = open_metadata(dir, companions)?;
             files.extend(open_journal(dir)?);
 
             // If the index has not changed, no segment was removed whose records these files lack.
@@ -198,11 +202,18 @@ fn open(dir: &Path, name: &str) -> Result<Option<OpenFile>, StoreError> {
     }
 }
 
-/// Opens those of the [`METADATA`] and [`REPLACED_FILES`] that exist.
-fn open_metadata(dir: &Path) -> Result<Vec<OpenFile>, StoreError> {
+/// Opens the [`METADATA`], the samples of format 1 and the companions, as far as they exist. They
+/// may not be newer than the journal, so they are opened before it.
+fn open_metadata(dir: &Path, companions: &[Companion]) -> Result<Vec<OpenFile>, StoreError> {
     let mut names = METADATA.map(str::to_owned).to_vec();
-    for (folder, ending) in REPLACED_FILES {
-        names.extend(files_below(dir, Path::new(folder), ending)?);
+    names.extend(files_below(dir, Path::new(V1_FOLDER), DATA)?);
+    for companion in companions {
+        match *companion {
+            Companion::File(name) => names.push(name.to_owned()),
+            Companion::Folder { name, ending } => {
+                names.extend(files_below(dir, Path::new(name), ending)?)
+            }
+        }
     }
 
     let mut files = Vec::new();

@@ -7,6 +7,7 @@
 
 pub mod checkpoint;
 pub mod compaction;
+mod companion;
 mod copy;
 pub mod repair;
 mod retention;

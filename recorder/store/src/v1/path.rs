@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::base::{Manifest, StoreError, format_utc, parse_utc};
 use crate::index::lmdb::DATA;
 
-pub const SHARDS: &str = "shards";
+pub const V1_FOLDER: &str = "shards";
 
 /// Identifies a shard in a recording.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -25,7 +25,7 @@ impl ShardKey {
     pub fn dir(&self, recording: &Path, period_ns: i64) -> PathBuf {
         // The period of the earliest times starts before `i64::MIN` ns.
         let seconds = i128::from(self.period) * i128::from(period_ns) / 1_000_000_000;
-        recording.join(SHARDS).join(format_utc(seconds as i64)).join(&*self.partition)
+        recording.join(V1_FOLDER).join(format_utc(seconds as i64)).join(&*self.partition)
     }
 }
 
@@ -43,7 +43,7 @@ pub fn list(
     has_journal: bool,
 ) -> Result<Vec<ShardKey>, StoreError> {
     let mut keys = Vec::new();
-    for period_dir in folders(&recording.join(SHARDS))? {
+    for period_dir in folders(&recording.join(V1_FOLDER))? {
         let name = period_dir.file_name().and_then(|name| name.to_str());
         let Some(seconds) = name.and_then(parse_utc) else { continue };
         let period = (i128::from(seconds) * 1_000_000_000).div_euclid(period_ns.into()) as i64;

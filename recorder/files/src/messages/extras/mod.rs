@@ -16,11 +16,10 @@ use mcap::records::{Metadata, Record};
 use mcap::{Attachment, Channel, McapError, McapResult, parse_record};
 use tidewire_text::hex;
 
+use crate::companions::EXTRAS_FOLDER;
+
 pub use keep::ExtrasWriter;
 pub use restore::ExtrasReader;
-
-/// This folder of a recording has the extras of all its imports.
-const FOLDER: &str = "extras";
 
 /// An attachment is held in memory, so it has the limit of a message.
 pub const MAX_EXTRA_BYTES: u64 = 256 << 20;
@@ -72,7 +71,7 @@ impl<'a> ExtraRecord<'a> {
 
 /// Whether any import has kept extras in a recording.
 pub fn exist_in(recording: &Path) -> bool {
-    recording.join(FOLDER).is_dir()
+    recording.join(EXTRAS_FOLDER).is_dir()
 }
 
 /// Adds the schema of a channel and returns its ID, which is 0 if there is none.
@@ -82,5 +81,5 @@ pub fn add_schema(writer: &mut McapWriter, channel: &Channel<'_>) -> McapResult<
 }
 
 fn extras_path(recording: &Path, identity: &[u8]) -> PathBuf {
-    recording.join(FOLDER).join(format!("{}.mcap", hex(identity)))
+    recording.join(EXTRAS_FOLDER).join(format!("{}.mcap", hex(identity)))
 }

@@ -9,6 +9,7 @@ use serde::de::IgnoredAny;
 
 use crate::base::{EXPIRY, MANIFEST, Problem, json};
 use crate::index::{late_rows, volumes};
+use crate::maintenance::companion::released_remedy;
 
 /// The recording's own folder, and those in it that have such files.
 const FOLDERS: [&str; 3] = ["", "cluster", "tiers"];
@@ -23,7 +24,7 @@ pub fn verify(dir: &Path, problems: &mut Vec<Problem>) {
 
     for path in paths {
         let name = path.strip_prefix(dir).unwrap_or(&path).to_string_lossy();
-        let Some(remedy) = remedy_for(&name) else { continue };
+        let Some(remedy) = remedy_for(&name).or_else(|| released_remedy(&name)) else { continue };
         // A failure is no damage: a file that is gone was replaced, and `tokens.json` is private to
         // its owner.
         let Ok(bytes) = fs::read(&path) else { continue };
@@ -39,11 +40,6 @@ fn remedy_for(name: &str) -> Option<&'static str> {
         "rollups.json" => "remove it: the recorder builds the rollups again from the rows",
         late_rows::FILE => "remove it: rows that arrived late then expire by their own times",
         EXPIRY => "remove it: retention then believes the system's clock",
-        "tokens.json" => "restore it from a backup, or remove it and add the tokens again",
-        "boards.json" => "restore it from a backup, or remove it and save the boards again",
-        "imports.jsonl" | "unfinished.txt" => {
-            "remove the damaged line: it only helps to recognise a repeated import"
-        }
         MANIFEST | volumes::FILE => "restore the recording from a backup",
         "tiers/owner.json" => "if this folder is not a copy: `tidewire tier --adopt`",
         _ if !name.ends_with(".json") => return None,
