@@ -141,6 +141,39 @@ fn heavy_dependencies_stand_behind_one_crate_each() {
     }
 }
 
+/// A recording that is opened without a `TierAccess` fails once a query reaches its oldest data.
+#[test]
+fn the_product_opens_recordings_with_their_tier() {
+    let exempt = [
+        // These open only recordings that have no tier.
+        "tests",
+        "launch/bench",
+        "recorder/cluster/src/volumes/reconcile.rs",
+        "recorder/server/src/routes/api/v1/import",
+        // `embed::prepare` covers the whole process.
+        "launch/python",
+    ];
+    let plain_open =
+        regex::Regex::new(r"\b(Store|StoreReader|Engine)::open(_within|_among)?\(").unwrap();
+
+    let mut paths: Vec<_> =
+        workspace().keys().map(|folder| root().join(folder).join("src")).collect();
+    while let Some(path) = paths.pop() {
+        if exempt.iter().any(|exempt| path.starts_with(root().join(exempt))) {
+            continue;
+        }
+        if path.is_dir() {
+            paths.extend(std::fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+        } else if path.extension().is_some_and(|it| it == "rs") && !path.ends_with("tests.rs") {
+            let source = std::fs::read_to_string(&path).unwrap();
+            let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+            for line in product.lines().filter(|line| !line.trim_start().starts_with("//")) {
+                assert!(!plain_open.is_match(line), "{}: {line}", path.display());
+            }
+        }
+    }
+}
+
 /// Where a crate's tests are one program, cargo does not look for more of them.
 #[test]
 fn every_file_of_tests_is_compiled() {
