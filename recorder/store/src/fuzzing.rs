@@ -69,5 +69,5 @@ pub fn seal(payloads: &[Vec<u8>], ty: Option<&TypeDescriptor>) -> (BlockHeader, 
 
 /// Encodes a header and decodes it again.
 pub fn header_round_trip(header: &BlockHeader) -> Result<BlockHeader, String> {
-    BlockHeader::read(&header.write())
+    BlockHeader::read(&header.write()).map_err(|error| error.to_string())
 }

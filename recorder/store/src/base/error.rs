@@ -159,8 +159,8 @@ impl StoreError {
         Self::Uncorrectable { what: what.into(), remedy: remedy.into() }
     }
 
-    pub(crate) fn damaged(file: &Path, offset: u64, what: impl Into<String>) -> Self {
-        Self::Damaged { file: file.to_owned(), offset, what: what.into() }
+    pub(crate) fn damaged(file: &Path, offset: u64, what: impl ToString) -> Self {
+        Self::Damaged { file: file.to_owned(), offset, what: what.to_string() }
     }
 }
 

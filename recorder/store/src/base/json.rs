@@ -23,6 +23,17 @@ use serde_json::Value;
 /// The text between the object's own members and the checksum's digits.
 const CRC_MEMBER: &str = ",\"crc32\":";
 
+/// Why a file is not the JSON that was written.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum JsonError {
+    #[error(transparent)]
+    NotText(#[from] std::str::Utf8Error),
+    #[error(transparent)]
+    Malformed(#[from] serde_json::Error),
+    #[error("the checksum is wrong")]
+    WrongChecksum,
+}
+
 /// Serialises a value. Only an object with members gets a checksum.
 ///
 /// # Panics
@@ -46,9 +57,9 @@ pub(crate) fn encode_pretty(value: &impl Serialize) -> String {
 }
 
 /// The inverse of [`encode_pretty`].
-pub(crate) fn decode_pretty<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let value: Value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    decode(value.to_string().as_bytes())
+pub(crate) fn decode_pretty<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonError> {
+    let value: Value = serde_json::from_slice(bytes)?;
+    decode_compact(value.to_string().as_bytes())
 }
 
 /// Serialises an array in which each object has a line and a checksum of its own.
@@ -58,21 +69,26 @@ pub(crate) fn encode_each(values: &[impl Serialize]) -> Vec<u8> {
 }
 
 /// The inverse of [`encode_each`]. It also accepts arrays without checksums.
-pub(crate) fn decode_each<T: DeserializeOwned>(bytes: &[u8]) -> Result<Vec<T>, String> {
-    let values: Vec<Value> = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+pub(crate) fn decode_each<T: DeserializeOwned>(bytes: &[u8]) -> Result<Vec<T>, JsonError> {
+    let values: Vec<Value> = serde_json::from_slice(bytes)?;
     // Members keep their order, so this is the text that was written.
-    values.iter().map(|value| decode(value.to_string().as_bytes())).collect()
+    values.iter().map(|value| decode_compact(value.to_string().as_bytes())).collect()
 }
 
 /// Parses a text and verifies its checksum.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
+    decode_compact(bytes).map_err(|error| error.to_string())
+}
+
+/// The inverse of [`encode`].
+pub(crate) fn decode_compact<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonError> {
+    let text = std::str::from_utf8(bytes)?;
     if let Some((members, crc)) = split_checksum(text)
         && u64::from(crc32fast::hash(members.as_bytes())) != crc
     {
-        return Err("the checksum is wrong".to_owned());
+        return Err(JsonError::WrongChecksum);
     }
-    serde_json::from_str(text).map_err(|error| error.to_string())
+    Ok(serde_json::from_str(text)?)
 }
 
 /// Splits a text into the part that its checksum covers and that checksum, if it has one.

@@ -6,7 +6,7 @@
 
 use super::block::by_instance::is_by_instance;
 use super::block::encode::Sealed;
-use super::block::header::{BY_INSTANCE, BlockHeader};
+use super::block::header::{BY_INSTANCE, BlockHeader, BlockHeaderError};
 use super::block::lag::ReceptionLag;
 use crate::catalog::Named;
 use crate::journal::record::{u32_at, u64_at};
@@ -35,7 +35,7 @@ pub enum DirectoryError {
     #[error("a name is not UTF-8")]
     InvalidName,
     #[error("{0}")]
-    InvalidHeader(String),
+    InvalidHeader(BlockHeaderError),
 }
 
 /// The directory's entry for a block. The last three fields are stored as flags of the header.

@@ -104,13 +104,22 @@ impl Default for Watermark {
 const WATERMARK_CRC_OFFSET: usize = 7 * 8;
 const WATERMARK_LEN: usize = WATERMARK_CRC_OFFSET + 4;
 
+/// Why stored bytes are no watermark.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WatermarkError {
+    #[error("a watermark of {0} bytes")]
+    WrongLength(usize),
+    #[error("a watermark's checksum is wrong")]
+    WrongChecksum,
+}
+
 impl Watermark {
-    pub fn read(bytes: &[u8]) -> Result<Self, String> {
+    pub fn read(bytes: &[u8]) -> Result<Self, WatermarkError> {
         if bytes.len() != WATERMARK_LEN {
-            return Err(format!("a watermark of {} bytes", bytes.len()));
+            return Err(WatermarkError::WrongLength(bytes.len()));
         }
         if u32_at(bytes, WATERMARK_CRC_OFFSET) != crc32fast::hash(&bytes[..WATERMARK_CRC_OFFSET]) {
-            return Err("a watermark's checksum is wrong".into());
+            return Err(WatermarkError::WrongChecksum);
         }
 
         Ok(Self {

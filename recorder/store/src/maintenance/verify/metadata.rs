@@ -28,8 +28,8 @@ pub fn verify(dir: &Path, problems: &mut Vec<Problem>) {
         // A failure is no damage: a file that is gone was replaced, and `tokens.json` is private to
         // its owner.
         let Ok(bytes) = fs::read(&path) else { continue };
-        if let Some(what) = describe_damage(&name, &bytes) {
-            problems.push(Problem::new(&path, 0, what, remedy));
+        if let Some(damage) = find_damage(&name, &bytes) {
+            problems.push(Problem::new(&path, 0, damage.to_string(), remedy));
         }
     }
 }
@@ -50,11 +50,11 @@ fn remedy_for(name: &str) -> Option<&'static str> {
 }
 
 /// Returns `None` if the file is intact.
-fn describe_damage(name: &str, bytes: &[u8]) -> Option<String> {
+fn find_damage(name: &str, bytes: &[u8]) -> Option<json::JsonError> {
     match name {
         "rollups.json" => json::decode_each::<IgnoredAny>(bytes).err(),
         MANIFEST => json::decode_pretty::<IgnoredAny>(bytes).err(),
-        _ if name.ends_with(".json") => json::decode::<IgnoredAny>(bytes).err(),
-        _ => std::str::from_utf8(bytes).err().map(|error| error.to_string()),
+        _ if name.ends_with(".json") => json::decode_compact::<IgnoredAny>(bytes).err(),
+        _ => std::str::from_utf8(bytes).err().map(Into::into),
     }
 }

@@ -155,7 +155,7 @@ impl ShardScan {
                     return;
                 }
                 (None, _) => "an index key is malformed".into(),
-                (_, Err(what)) => what,
+                (_, Err(error)) => error.to_string(),
             },
             Some(&WATERMARK) => match (series_of(key), Watermark::read(value)) {
                 (Some(series), Ok(watermark)) => {
@@ -163,7 +163,7 @@ impl ShardScan {
                     return;
                 }
                 (None, _) => "a watermark's key is malformed".into(),
-                (_, Err(what)) => what,
+                (_, Err(error)) => error.to_string(),
             },
             Some(&SERIES) => {
                 self.names.extend(series_of(key).map(|series| (series, value.to_vec())));

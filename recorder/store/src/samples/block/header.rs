@@ -102,6 +102,21 @@ pub struct BlockHeader {
     pub stats: Vec<Stats>,
 }
 
+/// Why stored bytes are no block header.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BlockHeaderError {
+    #[error("a block header of {0} bytes is too short")]
+    TooShort(usize),
+    #[error("the block header's checksum is wrong")]
+    WrongChecksum,
+    #[error("block version {0} is not known")]
+    UnknownVersion(u8),
+    #[error("block encoding {0} is not known")]
+    UnknownEncoding(u8),
+    #[error("the block header's length does not fit its statistics")]
+    WrongLength,
+}
+
 impl BlockHeader {
     pub(crate) fn write(&self) -> Vec<u8> {
         self.write_with(0)
@@ -137,27 +152,27 @@ impl BlockHeader {
         out
     }
 
-    pub(crate) fn read(bytes: &[u8]) -> Result<Self, String> {
+    pub(crate) fn read(bytes: &[u8]) -> Result<Self, BlockHeaderError> {
         if bytes.len() < FIXED_BYTES + CRC_BYTES {
-            return Err(format!("a block header of {} bytes is too short", bytes.len()));
+            return Err(BlockHeaderError::TooShort(bytes.len()));
         }
         let (body, crc) = bytes.split_at(bytes.len() - CRC_BYTES);
         if crc32fast::hash(body) != u32_at(crc, 0) {
-            return Err("the block header's checksum is wrong".into());
+            return Err(BlockHeaderError::WrongChecksum);
         }
 
         let version = body[field::VERSION];
         if !matches!(version, VERSION | BY_INSTANCE_VERSION) {
-            return Err(format!("block version {version} is not known"));
+            return Err(BlockHeaderError::UnknownVersion(version));
         }
         let encoding = match body[field::ENCODING] {
             0 => Encoding::Raw,
             1 => Encoding::Columnar,
-            other => return Err(format!("block encoding {other} is not known")),
+            other => return Err(BlockHeaderError::UnknownEncoding(other)),
         };
         let stats_count = u16::from_le_bytes(array_at(body, field::STATS_COUNT)) as usize;
         if body.len() != FIXED_BYTES + stats_count * STATS_BYTES {
-            return Err("the block header's length does not fit its statistics".into());
+            return Err(BlockHeaderError::WrongLength);
         }
 
         Ok(Self {
