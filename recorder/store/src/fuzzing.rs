@@ -3,7 +3,7 @@
 use tidewire_idl::{Guid, InstanceState, KeyHash, TypeDescriptor};
 
 use crate::journal::record::SampleHead;
-use crate::journal::segment::{HEADER, Head, JOURNAL_MAGIC, read_header, walk};
+use crate::journal::segment::{HEADER, JOURNAL_MAGIC, SegmentHeader, read_header, walk};
 use crate::samples::block::by_instance::InstanceIndex;
 use crate::samples::block::{decode, encode, pick};
 use crate::samples::{BlockHeader, OpenBlock, Plan};
@@ -12,7 +12,9 @@ use crate::samples::{BlockHeader, OpenBlock, Plan};
 /// the header is invalid. `next_follows` is the last sequence number that the next segment expects
 /// in this one.
 pub fn journal(bytes: &[u8], next_follows: Option<u64>) -> Option<(usize, u64)> {
-    let Head::Good { follows, .. } = read_header(bytes, JOURNAL_MAGIC) else { return None };
+    let SegmentHeader::Good { follows, .. } = read_header(bytes, JOURNAL_MAGIC) else {
+        return None;
+    };
     let mut records = 0;
     let walk = walk(bytes, HEADER, follows, next_follows, |_, _| records += 1);
     Some((records, walk.end))

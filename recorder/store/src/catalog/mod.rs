@@ -29,7 +29,7 @@ use tidewire_idl::TypeDescriptor;
 
 use crate::base::StoreError;
 use crate::journal::record::{self, Record};
-use crate::journal::segment::{self, CATALOG_MAGIC, Damage, HEADER, Head};
+use crate::journal::segment::{self, CATALOG_MAGIC, Damage, HEADER, SegmentHeader};
 
 pub(crate) use retention::{Free, Retention, Rule, cutoff, selects};
 pub(crate) use series::Named;
@@ -149,8 +149,8 @@ impl Catalog {
             Err(e) => return Err(StoreError::io(&path, "read")(e)),
         };
         match segment::read_header(&bytes, CATALOG_MAGIC) {
-            Head::Good { .. } | Head::Short => Ok(Self::of(&bytes)),
-            Head::Bad(what) => Err(StoreError::damaged(&path, 0, what)),
+            SegmentHeader::Good { .. } | SegmentHeader::Short => Ok(Self::of(&bytes)),
+            SegmentHeader::Bad(what) => Err(StoreError::damaged(&path, 0, what)),
         }
     }
 

@@ -12,12 +12,12 @@ use std::sync::Arc;
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::engine::Shared;
-use crate::index::{Entry, Kind, Removal, SampleTest};
+use crate::index::{Entry, FileKind, Removal, SampleTest};
 use crate::samples::block::by_instance::is_by_instance;
 use crate::samples::block::decode;
 use crate::samples::block::encode::encode;
 use crate::samples::{SampleFile, Sealed, encode_searchable, select};
-use crate::v1::{BlockKey, Content, content, path};
+use crate::v1::{BlockKey, ShardContent, content, path};
 
 /// The series of a topic, each with its description and collection point.
 type TopicSeries = HashMap<u32, (Arc<TopicMeta>, Arc<str>)>;
@@ -68,7 +68,7 @@ impl Shared {
         // Buffered samples can be removed only once they are in files.
         self.seal_all()?;
         for entry in self.listed_files() {
-            if entry.kind == Kind::Samples && selection.overlaps(entry.min, entry.max) {
+            if entry.kind == FileKind::Samples && selection.overlaps(entry.min, entry.max) {
                 removed += self.remove_from_sample_file(entry, &selection)?;
             }
         }
@@ -115,8 +115,8 @@ impl Shared {
         selection: &SampleSelection<'_>,
         sealed_seq: u64,
     ) -> Result<u64, StoreError> {
-        let Content { blocks, names } = content(dir)?;
-        let mut kept = Content { names, ..Content::default() };
+        let ShardContent { blocks, names } = content(dir)?;
+        let mut kept = ShardContent { names, ..ShardContent::default() };
         let mut removed = 0;
         for (key, (header, data)) in blocks {
             if !selection.series.contains_key(&key.series) {
@@ -136,7 +136,9 @@ impl Shared {
         if removed > 0 {
             // IMPORTANT: the index goes first, or recovery would replay the samples that the
             // shard's watermark no longer covers.
-            self.publish_listing(|listing| listing.sealed = listing.sealed.max(sealed_seq))?;
+            self.publish_listing(|listing| {
+                listing.last_sample_seq = listing.last_sample_seq.max(sealed_seq)
+            })?;
             kept.put(&self.dir, dir)?;
         }
         Ok(removed)

@@ -19,7 +19,7 @@ use super::state::EngineState;
 use crate::base::{JOURNAL, Refusal, StoreOptions, activity};
 use crate::catalog;
 use crate::files::{self, LogFile};
-use crate::journal::queue::{Batch, SpareBuffer};
+use crate::journal::queue::{CommitBatch, SpareBuffer};
 use crate::journal::segment::HEADER;
 use crate::journal::write::JournalWriter;
 use crate::recovery::RecoveredJournal;
@@ -53,7 +53,7 @@ pub struct Committer {
 
 /// The input of one group commit.
 struct GroupCommit {
-    batch: Batch,
+    batch: CommitBatch,
     /// The last seq that was assigned. The commit acknowledges it.
     last_seq: u64,
     catalog_records: Vec<u8>,

@@ -161,7 +161,7 @@ impl Flusher {
         shared.publish(
             |listing| {
                 listing.parts.extend(entries);
-                listing.through = listing.through.max(memtable.last_seq);
+                listing.last_row_seq = listing.last_row_seq.max(memtable.last_seq);
                 listing.add_tables(table_entries);
             },
             |tables| tables.frozen = None,

@@ -121,7 +121,7 @@ impl Engine {
             wake_seal: Condvar::new(),
             wake_flush: Condvar::new(),
             wake_maintenance: Condvar::new(),
-            next_file_number: AtomicU64::new(recovered.index.listing.next.max(1)),
+            next_file_number: AtomicU64::new(recovered.index.listing.next_file_number.max(1)),
             shipping: Default::default(),
             index: Mutex::new(recovered.index),
             cache: Arc::new(Cache::shared()),

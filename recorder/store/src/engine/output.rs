@@ -17,7 +17,7 @@ use tidewire_table::part::PartWriter;
 use super::shared::Shared;
 use crate::base::{PARTS, StoreError};
 use crate::files::LogFile;
-use crate::index::{Entry, Kind};
+use crate::index::{Entry, FileKind};
 
 /// Encoded rows are collected up to this size before they are written.
 const WRITE_BUFFER_BYTES: usize = 4 << 20;
@@ -93,7 +93,7 @@ impl<'a> NewFile<'a> {
     /// samples, and `min` and `max` bound their times.
     pub fn finish(
         mut self,
-        kind: Kind,
+        kind: FileKind,
         seq: u64,
         rows: u64,
         (min, max): (i64, i64),
@@ -146,13 +146,13 @@ impl Shared {
         let finished = writer.finish();
         let Some(times) = finished.times else { return Ok(None) };
         file.append(&finished.bytes)?;
-        file.finish(Kind::Tables, seq, finished.rows, times).map(Some)
+        file.finish(FileKind::Tables, seq, finished.rows, times).map(Some)
     }
 
     /// Writes a data file in one piece and durably, without listing it.
     pub fn write_file(
         &self,
-        kind: Kind,
+        kind: FileKind,
         seq: u64,
         rows: u64,
         times: (i64, i64),

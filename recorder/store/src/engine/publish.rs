@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 
 use super::shared::Shared;
 use crate::base::StoreError;
-use crate::index::{AllMarks, Entry, Kind, Listing};
+use crate::index::{AllMarks, Entry, FileKind, Listing};
 use crate::rows::TableState;
 use crate::samples::Sealed;
 
@@ -27,7 +27,7 @@ impl Shared {
         let mut index = self.index.lock();
         let mut listing = index.listing.clone();
         change_listing(&mut listing);
-        listing.next = self.next_file_number.load(Ordering::Relaxed);
+        listing.next_file_number = self.next_file_number.load(Ordering::Relaxed);
         listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
 
         let old_files = index.listing.parts.clone();
@@ -42,7 +42,7 @@ impl Shared {
 
         // Sample files can go at once: readers hold them open, or find their blocks again.
         let mut unlisted = difference(&old_files, &index.listing.parts);
-        unlisted.retain(|entry| entry.kind == Kind::Samples);
+        unlisted.retain(|entry| entry.kind == FileKind::Samples);
         self.remove_unlisted_files(&unlisted);
 
         let mut state = self.state.lock();
@@ -120,7 +120,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open_without_maintenance(dir.path()).unwrap();
         let shared = &store.shared;
-        let entry = shared.write_file(Kind::Samples, 1, 1, (0, 0), b"samples").unwrap();
+        let entry = shared.write_file(FileKind::Samples, 1, 1, (0, 0), b"samples").unwrap();
 
         // An unconfirmed index is read before the next commit, which fails while it is away.
         let index = dir.path().join(INDEX);

@@ -7,9 +7,9 @@ use super::shared::Shared;
 use crate::base::manifest::WITH_INSTANCE_BLOCKS;
 use crate::base::{Manifest, StoreError};
 use crate::catalog::Named;
-use crate::index::{Entry, Kind};
+use crate::index::{Entry, FileKind};
 use crate::samples::file::{end, start};
-use crate::samples::{Block, Directory, Sealed};
+use crate::samples::{BlockEntry, Directory, Sealed};
 
 /// Smaller blocks are collected, to save system calls. Larger ones are written from where they are.
 const MIN_WRITE_BYTES: usize = 256 << 10;
@@ -19,7 +19,7 @@ impl Shared {
     ///
     /// IMPORTANT: call it before the file is complete. Recovery may adopt a complete file that was
     /// never listed.
-    pub fn raise_format_for(&self, blocks: &[Block]) -> Result<(), StoreError> {
+    pub fn raise_format_for(&self, blocks: &[BlockEntry]) -> Result<(), StoreError> {
         if blocks.iter().any(|block| block.is_by_instance) {
             Manifest::raise(&*self.options.files, &self.dir, WITH_INSTANCE_BLOCKS)?;
         }
@@ -34,7 +34,7 @@ pub struct SampleFileWriter<'a> {
     unwritten: Vec<u8>,
     /// The size of the file, including what is not written yet.
     len: u64,
-    blocks: Vec<Block>,
+    blocks: Vec<BlockEntry>,
 }
 
 impl<'a> SampleFileWriter<'a> {
@@ -47,7 +47,7 @@ impl<'a> SampleFileWriter<'a> {
     /// Appends a block. Blocks have to come in the order of the directory: by series, time and
     /// arrival.
     pub fn add(&mut self, series: u32, sealed: &Sealed) -> Result<(), StoreError> {
-        self.blocks.push(Block::of(series, self.len, sealed));
+        self.blocks.push(BlockEntry::of(series, self.len, sealed));
         self.len += sealed.data.len() as u64;
 
         if self.unwritten.len() + sealed.data.len() >= MIN_WRITE_BYTES {
@@ -80,7 +80,7 @@ impl<'a> SampleFileWriter<'a> {
         let directory = Directory { seq, replaces, series, blocks: self.blocks };
         self.unwritten.extend(end(&directory, self.len));
         self.file.append(&self.unwritten)?;
-        let entry = self.file.finish(Kind::Samples, seq, samples, (min, max))?;
+        let entry = self.file.finish(FileKind::Samples, seq, samples, (min, max))?;
 
         // The maintenance thread compresses any blocks that were stored uncompressed.
         self.shared.state.lock().deferred.add(entry.number, &directory);

@@ -217,7 +217,7 @@ impl Sealer {
         let samples: u64 = entries.iter().map(|entry| entry.rows).sum();
         self.shared.publish_listing(|listing| {
             listing.parts.extend(entries);
-            listing.sealed = listing.sealed.max(through);
+            listing.last_sample_seq = listing.last_sample_seq.max(through);
         })?;
         self.shared.activity.report(Work::Flush, began, bytes, format_args!("{samples} samples"));
         Ok(bytes)

@@ -12,12 +12,12 @@ const SAMPLES_EXTENSION: &str = "tws";
 
 /// Whether a data file has rows of tables or samples of topics. The index stores these values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum FileKind {
     Tables = 0,
     Samples = 1,
 }
 
-impl Kind {
+impl FileKind {
     /// The kind of a file by its extension, or `None` if it is no data file.
     pub(crate) fn of_path(path: &Path) -> Option<Self> {
         match path.extension()?.to_str()? {
@@ -31,7 +31,7 @@ impl Kind {
 /// The index entry of a data file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
-    pub kind: Kind,
+    pub kind: FileKind,
     /// The number is unique among all files that the recording ever had.
     pub number: u64,
     /// The sequence number of the last journal record that may be in the file. If two files have a
@@ -51,8 +51,8 @@ impl Entry {
     pub fn path(&self, dir: &Path) -> PathBuf {
         let time = format_utc(self.min.div_euclid(1_000_000_000));
         let extension = match self.kind {
-            Kind::Tables => ROWS_EXTENSION,
-            Kind::Samples => SAMPLES_EXTENSION,
+            FileKind::Tables => ROWS_EXTENSION,
+            FileKind::Samples => SAMPLES_EXTENSION,
         };
         dir.join(PARTS).join(format!("{time}-{}.{extension}", self.number))
     }

@@ -6,7 +6,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::entry::{Entry, Kind};
+use super::entry::{Entry, FileKind};
 use super::lmdb::{time_from_key, time_to_key};
 use crate::journal::record::{array_at, u64_at};
 
@@ -39,8 +39,8 @@ pub fn encode_file(entry: &Entry) -> Vec<u8> {
 pub fn decode_file(key: &[u8], value: &[u8]) -> Option<Entry> {
     let [seq, max, rows, bytes, kind] = decode_words(key, value)?;
     let kind = match kind {
-        0 => Kind::Tables,
-        1 => Kind::Samples,
+        0 => FileKind::Tables,
+        1 => FileKind::Samples,
         _ => return None,
     };
 

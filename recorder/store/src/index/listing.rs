@@ -27,17 +27,17 @@ use crate::catalog::{Database, Table as FullName, put_database};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
     /// Every row up to this journal seq is in a file.
-    pub through: u64,
+    pub last_row_seq: u64,
     /// Every sample up to this journal seq is in a file.
-    pub sealed: u64,
+    pub last_sample_seq: u64,
     /// The number of the next data file.
-    pub next: u64,
+    pub next_file_number: u64,
     /// The live data files, ordered by seq and then by number.
     pub parts: Vec<Entry>,
     pub databases: BTreeMap<String, Database>,
     /// The tables, by the number in their key.
     pub tables: BTreeMap<u32, TableEntry>,
-    /// For which times each rollup is up to date.
+    /// The marks say for which times each rollup is up to date.
     pub marks: Arc<AllMarks>,
     pub correction: LastCorrection,
 }
@@ -98,7 +98,7 @@ impl TableEntry {
 impl Listing {
     /// The listing of a new recording. File numbers start at 1.
     pub(crate) fn empty() -> Self {
-        Self { next: 1, ..Self::default() }
+        Self { next_file_number: 1, ..Self::default() }
     }
 
     /// Reads the index of a recording, without a lock. A recording without data need not have one.
@@ -144,7 +144,8 @@ impl Listing {
     fn decode_entry(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
         match key {
             format::HEAD => {
-                [self.through, self.sealed, self.next] = format::decode_words(key, value)?
+                [self.last_row_seq, self.last_sample_seq, self.next_file_number] =
+                    format::decode_words(key, value)?
             }
             format::CORRECTION => self.correction = decode_json(key, value)?,
             format::DATABASES => self.databases = decode_json(key, value)?,

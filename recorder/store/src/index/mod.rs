@@ -24,7 +24,7 @@ mod writer;
 
 pub(crate) use correction::LastCorrection;
 pub use correction::LogPosition;
-pub use entry::{Entry, Kind, files, number};
+pub use entry::{Entry, FileKind, files, number};
 pub(crate) use floors::{Floors, Source};
 pub(crate) use late_rows::LateRows;
 pub use listing::{Listing, TableEntry};

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tidewire_table::TableName;
 use tidewire_table::part::ReadAt;
 
-use super::{Entry, Kind};
+use super::{Entry, FileKind};
 use crate::catalog::{Table, TopicMeta, descriptor_crc};
 
 /// The next file number for a remote file. These are far above those of local files.
@@ -96,7 +96,7 @@ impl RemoteFile {
     /// Each call assigns a new file number.
     pub fn entry(&self, seq: u64) -> Entry {
         let Item { samples, first: min, last: max, rows, bytes, .. } = self.item;
-        let kind = if samples { Kind::Samples } else { Kind::Tables };
+        let kind = if samples { FileKind::Samples } else { FileKind::Tables };
         Entry {
             kind,
             number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),

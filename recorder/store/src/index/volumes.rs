@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Entry, Kind};
+use super::{Entry, FileKind};
 use crate::base::{StoreError, json};
 use crate::files::{self, Files};
 
@@ -205,8 +205,8 @@ impl Content {
         self.last = self.last.max(entry.max);
         self.bytes += entry.bytes;
         match entry.kind {
-            Kind::Tables => self.rows += entry.rows,
-            Kind::Samples => self.samples += entry.rows,
+            FileKind::Tables => self.rows += entry.rows,
+            FileKind::Samples => self.samples += entry.rows,
         }
     }
 }
@@ -239,7 +239,7 @@ mod tests {
         );
         let cut = |seq, min, max| {
             volumes.split_time(&Entry {
-                kind: Kind::Tables,
+                kind: FileKind::Tables,
                 number: 1,
                 seq,
                 min,

@@ -146,7 +146,7 @@ struct ListingChange<'a> {
 impl ListingChange<'_> {
     fn write(&self, txn: &mut RwTxn<'_>, db: RawDatabase) -> heed::Result<()> {
         let Self { old, new } = self;
-        let head = [new.through, new.sealed, new.next];
+        let head = [new.last_row_seq, new.last_sample_seq, new.next_file_number];
         db.put(txn, format::HEAD, &format::encode_words(format::HEAD, &head))?;
 
         if new.correction != old.correction {

@@ -12,7 +12,7 @@ pub mod write;
 use std::path::Path;
 
 use crate::base::Problem;
-use segment::{Damage, Head, JOURNAL_MAGIC, read_header};
+use segment::{Damage, JOURNAL_MAGIC, SegmentHeader, read_header};
 
 impl Problem {
     /// Reports damage in a journal segment, or in the catalog, which has the same format.
@@ -25,7 +25,7 @@ impl Problem {
 /// The last seq that was on disk when a segment was created, or `None` if its header is invalid.
 pub fn follows(segment: &[u8]) -> Option<u64> {
     match read_header(segment, JOURNAL_MAGIC) {
-        Head::Good { follows, .. } => Some(follows),
+        SegmentHeader::Good { follows, .. } => Some(follows),
         _ => None,
     }
 }

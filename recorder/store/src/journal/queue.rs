@@ -1,6 +1,6 @@
 //! Assigns the journal's sequence numbers (*seqs*), and collects records for the next group commit.
 //!
-//! Writers push records under the engine's lock. The commit thread takes them as one [`Batch`], and
+//! Writers push records under the engine's lock. The commit thread takes them as one [`CommitBatch`], and
 //! writes it behind a *mark*, a record that says which seqs were on disk before. Under heavy load a
 //! batch of samples may *bypass* the journal: the seal thread then writes it straight to a sample
 //! file.
@@ -20,7 +20,7 @@ pub const MARK: usize = PREFIX + MARK_BODY;
 
 /// The records of one group commit.
 #[derive(Debug, Default)]
-pub struct Batch {
+pub struct CommitBatch {
     /// Space for a mark, then journal records. Empty if there is nothing to commit.
     pub bytes: Vec<u8>,
     /// The records that `bytes` lacks, in order.
@@ -37,13 +37,13 @@ pub struct Batch {
 /// batch goes to the journal.
 #[derive(Debug)]
 struct SharedRecord {
-    /// Where the record belongs in [`Batch::bytes`].
+    /// Where the record belongs in [`CommitBatch::bytes`].
     offset: usize,
     head: SampleHead,
     payload: Bytes,
 }
 
-impl Batch {
+impl CommitBatch {
     /// The size of the mark and all records.
     pub fn size(&self) -> usize {
         self.bytes.len() + self.shared_bytes
@@ -117,7 +117,7 @@ pub struct CommitQueue {
     /// The status of the commit thread. The requests to it are topic registrations.
     pub worker: WorkerStatus,
     last_seq: u64,
-    batch: Batch,
+    batch: CommitBatch,
     /// Bytes that are not on disk yet, including the batch that is being written.
     backlog: usize,
     /// Bytes queued since the store was opened.
@@ -164,7 +164,12 @@ impl CommitQueue {
         })
     }
 
-    fn push_with(&mut self, seq: u64, full_bytes: usize, put: impl FnOnce(&mut Batch)) -> bool {
+    fn push_with(
+        &mut self,
+        seq: u64,
+        full_bytes: usize,
+        put: impl FnOnce(&mut CommitBatch),
+    ) -> bool {
         let batch = &mut self.batch;
         let is_first = batch.bytes.is_empty();
         if is_first {
@@ -187,7 +192,7 @@ impl CommitQueue {
     }
 
     /// The records of the next group commit.
-    pub fn batch(&self) -> &Batch {
+    pub fn batch(&self) -> &CommitBatch {
         &self.batch
     }
 
@@ -214,13 +219,13 @@ impl CommitQueue {
     }
 
     /// Hands the batch to the commit thread. The next one reuses the empty `buffer`.
-    pub fn take(&mut self, buffer: Vec<u8>) -> Batch {
+    pub fn take(&mut self, buffer: Vec<u8>) -> CommitBatch {
         self.is_urgent = false;
-        std::mem::replace(&mut self.batch, Batch { bytes: buffer, ..Batch::default() })
+        std::mem::replace(&mut self.batch, CommitBatch { bytes: buffer, ..CommitBatch::default() })
     }
 
     /// Removes a batch that is on disk from the backlog.
-    pub fn committed(&mut self, batch: &Batch) {
+    pub fn committed(&mut self, batch: &CommitBatch) {
         // The backlog has never counted the mark.
         self.backlog -= batch.size().saturating_sub(MARK);
         if self.is_bypassed {

@@ -51,7 +51,7 @@ pub fn header(magic: [u8; 8], first_seq: u64, follows: u64) -> [u8; HEADER] {
 
 /// The result of checking a header.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Head {
+pub enum SegmentHeader {
     /// The header is valid. [`header`] explains its fields.
     Good { first_seq: u64, follows: u64 },
     /// The file is shorter than a header: it was created, but no commit reached it.
@@ -61,22 +61,22 @@ pub enum Head {
 }
 
 /// Checks the header at the start of a file's bytes.
-pub fn read_header(bytes: &[u8], magic: [u8; 8]) -> Head {
+pub fn read_header(bytes: &[u8], magic: [u8; 8]) -> SegmentHeader {
     if bytes.len() < HEADER {
-        return Head::Short;
+        return SegmentHeader::Short;
     }
     if !bytes.starts_with(&magic) {
-        return Head::Bad("the first 8 bytes are not those of a Tidewire journal".into());
+        return SegmentHeader::Bad("the first 8 bytes are not those of a Tidewire journal".into());
     }
     if crc32fast::hash(&bytes[..header_field::CRC]) != u32_at(bytes, header_field::CRC) {
-        return Head::Bad("the header's checksum is wrong".into());
+        return SegmentHeader::Bad("the header's checksum is wrong".into());
     }
     let version = u32_at(bytes, header_field::VERSION);
     if version != VERSION {
-        return Head::Bad(format!("journal version {version} is not known"));
+        return SegmentHeader::Bad(format!("journal version {version} is not known"));
     }
 
-    Head::Good {
+    SegmentHeader::Good {
         first_seq: u64_at(bytes, header_field::FIRST_SEQ),
         follows: u64_at(bytes, header_field::FOLLOWS),
     }
@@ -252,12 +252,15 @@ mod tests {
     #[test]
     fn header_round_trips_and_refuses_flips() {
         let good = header(JOURNAL_MAGIC, 9, 7);
-        assert_eq!(read_header(&good, JOURNAL_MAGIC), Head::Good { first_seq: 9, follows: 7 });
-        assert_eq!(read_header(&good[..39], JOURNAL_MAGIC), Head::Short);
+        assert_eq!(
+            read_header(&good, JOURNAL_MAGIC),
+            SegmentHeader::Good { first_seq: 9, follows: 7 }
+        );
+        assert_eq!(read_header(&good[..39], JOURNAL_MAGIC), SegmentHeader::Short);
         for i in 0..HEADER {
             let mut bad = good;
             bad[i] ^= 1;
-            assert!(matches!(read_header(&bad, JOURNAL_MAGIC), Head::Bad(_)), "byte {i}");
+            assert!(matches!(read_header(&bad, JOURNAL_MAGIC), SegmentHeader::Bad(_)), "byte {i}");
         }
     }
 

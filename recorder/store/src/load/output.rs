@@ -5,16 +5,16 @@
 
 use crate::base::StoreError;
 use crate::engine::{NewFile, Shared};
-use crate::index::{Entry, Kind};
+use crate::index::{Entry, FileKind};
 use crate::samples::file::{end, start};
-use crate::samples::{Block, Directory, Sealed};
+use crate::samples::{BlockEntry, Directory, Sealed};
 
 pub struct LoadedFile<'a> {
     shared: &'a Shared,
     file: NewFile<'a>,
     len: u64,
     /// The seqs of these blocks count from 0 until the file is finished.
-    blocks: Vec<Block>,
+    blocks: Vec<BlockEntry>,
 }
 
 impl<'a> LoadedFile<'a> {
@@ -25,7 +25,7 @@ impl<'a> LoadedFile<'a> {
         Ok(Self { shared, file, len: head.len() as u64, blocks: Vec::new() })
     }
 
-    pub fn blocks(&self) -> &[Block] {
+    pub fn blocks(&self) -> &[BlockEntry] {
         &self.blocks
     }
 
@@ -33,7 +33,7 @@ impl<'a> LoadedFile<'a> {
     pub fn add(&mut self, series: u32, sealed: Sealed) -> Result<(), StoreError> {
         let offset = self.file.append(&sealed.data)?;
         self.len = offset + sealed.data.len() as u64;
-        self.blocks.push(Block::of(series, offset, &sealed));
+        self.blocks.push(BlockEntry::of(series, offset, &sealed));
         Ok(())
     }
 
@@ -42,7 +42,7 @@ impl<'a> LoadedFile<'a> {
         self.shared.raise_format_for(&self.blocks)?;
 
         let mut blocks = self.blocks;
-        for Block { header, .. } in &mut blocks {
+        for BlockEntry { header, .. } in &mut blocks {
             header.first_seq += first_seq;
             header.last_seq += first_seq;
         }
@@ -59,6 +59,6 @@ impl<'a> LoadedFile<'a> {
 
         let directory = Directory { seq: last_seq, replaces: Vec::new(), series, blocks };
         self.file.append(&end(&directory, self.len))?;
-        self.file.finish(Kind::Samples, last_seq, samples, (min, max))
+        self.file.finish(FileKind::Samples, last_seq, samples, (min, max))
     }
 }

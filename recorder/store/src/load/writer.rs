@@ -196,7 +196,7 @@ impl<'a> LoadWriter<'a> {
 
         shared.publish_listing(|listing| {
             listing.parts.extend_from_slice(entries);
-            listing.sealed = listing.sealed.max(last_seq);
+            listing.last_sample_seq = listing.last_sample_seq.max(last_seq);
         })?;
         shared.wake_maintenance.notify_one();
 

@@ -5,17 +5,17 @@
 
 use std::path::Path;
 
-use crate::index::{Kind, Listing};
+use crate::index::{FileKind, Listing};
 use crate::samples::block::encode::encode_uncompressed;
-use crate::samples::{Block, Plan, SampleFile, select};
+use crate::samples::{BlockEntry, Plan, SampleFile, select};
 
 /// The data of a block, from the file that has it now. `None` if the block was merged with others,
 /// or deleted.
-pub fn relocate(dir: &Path, block: &Block, plan: Option<&Plan>) -> Option<Vec<u8>> {
+pub fn relocate(dir: &Path, block: &BlockEntry, plan: Option<&Plan>) -> Option<Vec<u8>> {
     let header = &block.header;
     let listed = Listing::read(dir).ok()?.parts;
     let mut candidates = listed.into_iter().filter(|entry| {
-        entry.kind == Kind::Samples
+        entry.kind == FileKind::Samples
             && entry.seq >= header.last_seq
             && (entry.min..=entry.max).contains(&header.min_time)
     });
@@ -26,7 +26,7 @@ pub fn relocate(dir: &Path, block: &Block, plan: Option<&Plan>) -> Option<Vec<u8
 }
 
 /// The data of a block, if this file has one with the same start and the same checksum.
-fn read_from(file: &SampleFile, block: &Block, plan: Option<&Plan>) -> Option<Vec<u8>> {
+fn read_from(file: &SampleFile, block: &BlockEntry, plan: Option<&Plan>) -> Option<Vec<u8>> {
     let header = &block.header;
     let number = file.directory.of(block.series).find(|number| {
         let other = &file.directory.blocks[*number].header;

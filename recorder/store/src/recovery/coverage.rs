@@ -16,7 +16,7 @@ use tidewire_table::Registry;
 use tidewire_table::part::{Cache, Part};
 
 use crate::base::{PARTS, StoreError};
-use crate::index::{self, Kind, Listing};
+use crate::index::{self, FileKind, Listing};
 use crate::journal::follows;
 use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER};
@@ -43,7 +43,7 @@ fn marker_number(path: &Path) -> Option<u64> {
 /// are missing.
 pub fn gap(listing: &Listing, segments: &[&[u8]]) -> Option<u64> {
     let before_journal = follows(segments.first()?)?;
-    let last_flushed = listing.through.max(listing.sealed);
+    let last_flushed = listing.last_row_seq.max(listing.last_sample_seq);
     (before_journal > last_flushed).then_some(before_journal)
 }
 
@@ -61,20 +61,20 @@ pub fn only_copy(
 
     for path in paths {
         let Some(number) = index::number(&path) else { continue };
-        let Some(kind) = Kind::of_path(&path) else { continue };
+        let Some(kind) = FileKind::of_path(&path) else { continue };
         let is_unacknowledged =
-            kind == Kind::Samples && (is_loading || number >= unacknowledged_from);
+            kind == FileKind::Samples && (is_loading || number >= unacknowledged_from);
         if listed.contains(&number) || is_unacknowledged {
             continue;
         }
 
         let last_flushed = match kind {
-            Kind::Tables => listing.through,
-            Kind::Samples => listing.sealed,
+            FileKind::Tables => listing.last_row_seq,
+            FileKind::Samples => listing.last_sample_seq,
         };
         let is_newer = match last_seq_of_file(&path, kind, number) {
             Some(seq) => seq > last_flushed,
-            None => number >= listing.next,
+            None => number >= listing.next_file_number,
         };
         if !is_newer {
             continue;
@@ -88,24 +88,25 @@ pub fn only_copy(
 }
 
 /// The last seq that a data file may contain, or `None` if the file is unreadable.
-fn last_seq_of_file(path: &Path, kind: Kind, number: u64) -> Option<u64> {
+fn last_seq_of_file(path: &Path, kind: FileKind, number: u64) -> Option<u64> {
     match kind {
-        Kind::Tables => {
+        FileKind::Tables => {
             let part = Part::open(path, number, &Registry::default(), Arc::new(Cache::new(0)));
             Some(part.ok()?.seq())
         }
-        Kind::Samples => Some(SampleFile::at(path, number).ok()?.entry.seq),
+        FileKind::Samples => Some(SampleFile::at(path, number).ok()?.entry.seq),
     }
 }
 
 /// Whether the journal has records beyond a seq that belong into files of this kind.
-fn has_records_after(segments: &[&[u8]], kind: Kind, seq: u64) -> bool {
+fn has_records_after(segments: &[&[u8]], kind: FileKind, seq: u64) -> bool {
     let mut found = false;
     for bytes in segments.iter().filter(|bytes| bytes.len() >= HEADER) {
         segment::walk(bytes, HEADER, seq, None, |_, record| {
             found |= matches!(
                 (record, kind),
-                (Record::Rows { .. }, Kind::Tables) | (Record::Sample { .. }, Kind::Samples)
+                (Record::Rows { .. }, FileKind::Tables)
+                    | (Record::Sample { .. }, FileKind::Samples)
             );
         });
     }

@@ -15,7 +15,9 @@ use tidewire_table::part::{Cache, Part};
 use super::{Recovery, coverage};
 use crate::base::{INDEX, JOURNAL, LIVE_COPY, Problem, StoreError, StoreOptions, UNLISTED};
 use crate::files::Files;
-use crate::index::{self, Entry, Index, Kind, Listing, RESTORE, TableEntry, TierAccess, Volumes};
+use crate::index::{
+    self, Entry, FileKind, Index, Listing, RESTORE, TableEntry, TierAccess, Volumes,
+};
 use crate::journal::segment;
 use crate::rows::Borrowed;
 use crate::samples::SampleFile;
@@ -74,8 +76,10 @@ fn check_needs_rebuild(
 ) -> Result<bool, StoreError> {
     let missing = listing.parts.iter().map(|entry| entry.path(dir)).find(|path| !path.exists());
     let paths = index::files(dir)?;
-    let has_newer_files =
-        paths.iter().filter_map(|path| index::number(path)).any(|number| number >= listing.next);
+    let has_newer_files = paths
+        .iter()
+        .filter_map(|path| index::number(path))
+        .any(|number| number >= listing.next_file_number);
     let only_copy = coverage::only_copy(dir, listing, segments)?;
 
     if has_newer_files && let Some(path) = &missing {
@@ -127,8 +131,8 @@ fn rebuild_index(
     let segments = segment::list(&dir.join(JOURNAL))?;
     let journal_start = segments.first().map_or(u64::MAX, |segment| segment.first_seq);
     let before_journal = journal_start.saturating_sub(1);
-    for entry in listing.parts.iter().filter(|entry| entry.kind == Kind::Tables) {
-        listing.through = listing.through.max(entry.seq.min(before_journal));
+    for entry in listing.parts.iter().filter(|entry| entry.kind == FileKind::Tables) {
+        listing.last_row_seq = listing.last_row_seq.max(entry.seq.min(before_journal));
     }
 
     // Each new problem is an unreadable file, which would be removed as unlisted. Set it aside,
@@ -178,24 +182,28 @@ impl Listing {
         for path in index::files(dir)? {
             let Some(number) = index::number(&path) else { continue };
             // Even the number of an unreadable file is not reused, since the file may be restored.
-            listing.next = listing.next.max(number + 1);
+            listing.next_file_number = listing.next_file_number.max(number + 1);
 
-            match Kind::of_path(&path) {
-                Some(Kind::Samples) => match SampleFile::at(&path, number) {
+            match FileKind::of_path(&path) {
+                Some(FileKind::Samples) => match SampleFile::at(&path, number) {
                     Ok(file) => {
                         replaced.extend_from_slice(&file.directory.replaces);
-                        listing.sealed = listing.sealed.max(file.entry.seq);
+                        listing.last_sample_seq = listing.last_sample_seq.max(file.entry.seq);
                         listing.parts.push(file.entry);
                     }
                     Err(error) => problems.push(Problem::new(&path, 0, error.to_string(), RESTORE)),
                 },
-                Some(Kind::Tables) => match Part::open(&path, number, registry, cache.clone()) {
-                    Ok(part) => {
-                        replaced.extend_from_slice(part.replaces());
-                        listing.add_row_file(number, &part);
+                Some(FileKind::Tables) => {
+                    match Part::open(&path, number, registry, cache.clone()) {
+                        Ok(part) => {
+                            replaced.extend_from_slice(part.replaces());
+                            listing.add_row_file(number, &part);
+                        }
+                        Err(error) => {
+                            problems.push(Problem::new(&path, 0, error.to_string(), RESTORE))
+                        }
                     }
-                    Err(error) => problems.push(Problem::new(&path, 0, error.to_string(), RESTORE)),
-                },
+                }
                 None => {}
             }
         }
@@ -216,7 +224,7 @@ impl Listing {
         };
 
         self.parts.push(Entry {
-            kind: Kind::Tables,
+            kind: FileKind::Tables,
             number,
             seq: part.seq(),
             min,
@@ -224,7 +232,7 @@ impl Listing {
             rows: part.tables().iter().map(|table| table.rows()).sum(),
             bytes: part.bytes(),
         });
-        self.through = self.through.max(part.seq());
+        self.last_row_seq = self.last_row_seq.max(part.seq());
         self.add_tables_of(part);
     }
 
@@ -267,11 +275,11 @@ impl Listing {
             listing.marks = old.marks;
             listing.correction = old.correction;
             listing.mark_rollups_dirty();
-            listing.next = listing.next.max(old.next);
+            listing.next_file_number = listing.next_file_number.max(old.next_file_number);
             listing.add_tables(old.tables.into_values());
             // The old seq may be too low, but replaying rows that are in a file too is harmless.
-            listing.through = old.through;
-            listing.sealed = listing.sealed.max(old.sealed);
+            listing.last_row_seq = old.last_row_seq;
+            listing.last_sample_seq = listing.last_sample_seq.max(old.last_sample_seq);
         }
         Ok(listing)
     }

@@ -16,12 +16,12 @@ use tidewire_table::Registry;
 
 use crate::base::{JOURNAL, Problem, StoreError, StoreOptions};
 use crate::catalog::{self, Catalog};
-use crate::index::{Index, Kind, Listing, Rollup, TierAccess, Volumes};
+use crate::index::{FileKind, Index, Listing, Rollup, TierAccess, Volumes};
 use crate::journal::record::Record;
-use crate::journal::segment::{self, HEADER, Head, SegmentFile};
+use crate::journal::segment::{self, HEADER, SegmentFile, SegmentHeader};
 use crate::rows::{Borrowed, Parts, TableState};
 use crate::samples::{DeferredFiles, SampleBuffers, SampleFile};
-use crate::v1::{Marks, highest_watermark, last_series};
+use crate::v1::{WatermarkCache, highest_watermark, last_series};
 use index::open_index;
 use replay::{JournalReplay, LoadedSegment};
 
@@ -96,7 +96,7 @@ pub fn recover(
         listing,
         registry: &registry,
         period_ns,
-        v1_watermarks: Marks::new(dir, period_ns),
+        v1_watermarks: WatermarkCache::new(dir, period_ns),
         tables: &mut tables,
         samples: &mut samples,
         report: &mut report,
@@ -111,7 +111,11 @@ pub fn recover(
 
     // Seqs are never reused. The new reservation begins above all that were assigned and, if the
     // catalog is unreliable, above all watermarks of format 1.
-    let mut floor = journal.last_seq.max(catalog.reserved).max(listing.through).max(listing.sealed);
+    let mut floor = journal
+        .last_seq
+        .max(catalog.reserved)
+        .max(listing.last_row_seq)
+        .max(listing.last_sample_seq);
     if let Some(segment) = journal.segments.last() {
         floor = floor.max(segment.first_seq);
     }
@@ -132,7 +136,7 @@ fn scan_sample_files(
     deferred: &mut DeferredFiles,
 ) -> bool {
     let mut has_restored = false;
-    for entry in listing.parts.iter().filter(|entry| entry.kind == Kind::Samples) {
+    for entry in listing.parts.iter().filter(|entry| entry.kind == FileKind::Samples) {
         if let Ok(file) = SampleFile::open(dir, *entry, false) {
             has_restored |= catalog.adopt(&file.directory.series);
             deferred.add(entry.number, &file.directory);
@@ -175,7 +179,7 @@ fn remove_headerless(
 ) -> Result<Vec<SegmentFile>, StoreError> {
     let mut kept = Vec::new();
     for LoadedSegment { file, head, .. } in segments {
-        if head == Head::Short {
+        if head == SegmentHeader::Short {
             options.files.remove(&file.path).map_err(StoreError::io(&file.path, "remove"))?;
         } else {
             kept.push(file);

@@ -15,10 +15,10 @@ use crate::catalog::Catalog;
 use crate::index::Listing;
 use crate::journal::follows;
 use crate::journal::record::{Record, SampleHead};
-use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC, SegmentFile, Walk};
+use crate::journal::segment::{self, HEADER, JOURNAL_MAGIC, SegmentFile, SegmentHeader, Walk};
 use crate::rows::TableState;
 use crate::samples::SampleBuffers;
-use crate::v1::{Marks, ShardKey, period_of};
+use crate::v1::{ShardKey, WatermarkCache, period_of};
 
 /// The remedy for a header or a record that cannot be used.
 const DAMAGED_JOURNAL: &str = "the records around it were recovered; the segment is kept as \
@@ -27,7 +27,7 @@ const DAMAGED_JOURNAL: &str = "the records around it were recovered; the segment
 /// A file of the journal, read into memory.
 pub struct LoadedSegment {
     pub file: SegmentFile,
-    pub head: Head,
+    pub head: SegmentHeader,
     pub bytes: Vec<u8>,
 }
 
@@ -53,7 +53,7 @@ pub struct JournalReplay<'a> {
     /// The time that a shard of format 1 covers.
     pub period_ns: i64,
     /// The seq up to which each series is in each such shard.
-    pub v1_watermarks: Marks<'a>,
+    pub v1_watermarks: WatermarkCache<'a>,
     pub tables: &'a mut TableState,
     pub samples: &'a mut SampleBuffers,
     pub report: &'a mut Recovery,
@@ -74,13 +74,13 @@ impl JournalReplay<'_> {
         for (i, segment) in segments.iter().enumerate() {
             let path = &segment.file.path;
             match &segment.head {
-                Head::Good { .. } => {}
-                Head::Short => {
+                SegmentHeader::Good { .. } => {}
+                SegmentHeader::Short => {
                     self.report.torn_bytes += segment.bytes.len() as u64;
                     continue;
                 }
                 // The records have checksums of their own, so they are replayed all the same.
-                Head::Bad(what) => {
+                SegmentHeader::Bad(what) => {
                     self.report_damage(path, 0, what.clone());
                     damaged.push(path.clone());
                 }
@@ -132,7 +132,7 @@ impl JournalReplay<'_> {
     }
 
     fn replay_rows(&mut self, path: &Path, offset: u64, seq: u64, batch: &[u8]) {
-        if seq <= self.listing.through {
+        if seq <= self.listing.last_row_seq {
             self.report.skipped += 1;
             return;
         }
@@ -168,7 +168,7 @@ impl JournalReplay<'_> {
             return Ok(());
         };
 
-        if head.seq <= self.listing.sealed || self.is_in_v1_shard(head, &series.point)? {
+        if head.seq <= self.listing.last_sample_seq || self.is_in_v1_shard(head, &series.point)? {
             self.report.skipped += 1;
         } else {
             let block_bytes = self.options.block_bytes;

@@ -9,7 +9,7 @@ use tidewire_table::part::renumber;
 
 use crate::base::StoreError;
 use crate::engine::Shared;
-use crate::index::{Entry, Kind, TableEntry};
+use crate::index::{Entry, FileKind, TableEntry};
 use crate::rows::{Memtable, RowFile, ShippedFile, table_error};
 
 impl Shared {
@@ -51,7 +51,7 @@ impl Shared {
                 option: "files",
                 what: format!("a file of another recorder is damaged: {what}"),
             })?;
-            let entry = self.write_file(Kind::Tables, through, rows, (min, max), &file)?;
+            let entry = self.write_file(FileKind::Tables, through, rows, (min, max), &file)?;
             entries.push(entry);
             let part = self.open_row_file(&RowFile::new(&self.dir, entry))?;
             part.check().map_err(table_error)?;
@@ -75,7 +75,7 @@ impl Shared {
         self.publish(
             |listing| {
                 listing.parts.extend(new);
-                listing.through = listing.through.max(through);
+                listing.last_row_seq = listing.last_row_seq.max(through);
                 listing.add_tables(table_entries);
             },
             |tables| {

@@ -13,7 +13,7 @@ use super::coverage::{configured_rollups, window_ranges};
 use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::marks::add;
-use crate::index::{AllMarks, Floors, Kind, Ranges, Rollup, Source, source_of};
+use crate::index::{AllMarks, FileKind, Floors, Ranges, Rollup, Source, source_of};
 use crate::rows::Tables;
 
 /// Offloaded data is marked ahead in steps of this fraction of its retention, so that the marks
@@ -153,7 +153,7 @@ impl Shared {
         rollups.into_iter().any(|(every, rollup)| {
             let windows = Ranges::from(rows.times.clone()).outward(every);
             self.index.lock().listing.parts.iter().any(|file| {
-                file.kind == Kind::Samples
+                file.kind == FileKind::Samples
                     && file.seq > rollup.through
                     && windows.overlaps(&(file.min..file.max.saturating_add(1)))
             })

@@ -13,7 +13,7 @@ use tidewire_table::part::{Cache, Part};
 use tidewire_table::{Registry, TableError, TableName};
 
 use crate::base::StoreError;
-use crate::index::{Entry, Kind, Listing, RemoteFile};
+use crate::index::{Entry, FileKind, Listing, RemoteFile};
 
 #[derive(Debug)]
 pub struct RowFile {
@@ -144,7 +144,7 @@ impl Parts {
     /// The row files among the entries of a newer index. Those that were there before stay open.
     pub fn next(&self, dir: &Path, entries: &[Entry]) -> Self {
         let mut files = Vec::new();
-        for entry in entries.iter().filter(|entry| entry.kind == Kind::Tables) {
+        for entry in entries.iter().filter(|entry| entry.kind == FileKind::Tables) {
             match self.files.iter().find(|file| file.entry == *entry) {
                 Some(known) => files.push(known.clone()),
                 None => files.push(RowFile::new(dir, *entry)),

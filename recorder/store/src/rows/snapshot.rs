@@ -35,7 +35,7 @@ pub struct Tables {
     /// The memtables that have rows, the oldest first.
     pub(crate) memtables: Vec<Arc<Memtable>>,
     pub(crate) rollups: Arc<[Rollup]>,
-    /// For which times each rollup is up to date.
+    /// The marks say for which times each rollup is up to date.
     pub(crate) marks: Arc<AllMarks>,
     /// The catalog including hidden tables.
     pub(crate) whole: Arc<Catalog>,

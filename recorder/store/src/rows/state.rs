@@ -48,7 +48,7 @@ pub struct TableState {
     /// Open files of offloaded volumes.
     pub borrowed: Arc<Borrowed>,
     pub rollups: Arc<[Rollup]>,
-    /// For which times each rollup is up to date.
+    /// The marks say for which times each rollup is up to date.
     pub marks: Arc<AllMarks>,
 }
 

@@ -22,7 +22,7 @@ pub struct Directory {
     pub replaces: Vec<u64>,
     pub series: Vec<Named>,
     /// The blocks, ordered by series, time and arrival.
-    pub blocks: Vec<Block>,
+    pub blocks: Vec<BlockEntry>,
 }
 
 /// Why the bytes of a directory are invalid.
@@ -40,7 +40,7 @@ pub enum DirectoryError {
 
 /// The directory's entry for a block. The last three fields are stored as flags of the header.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Block {
+pub struct BlockEntry {
     pub series: u32,
     /// Where the block's data begins in the file.
     pub offset: u64,
@@ -52,7 +52,7 @@ pub struct Block {
     pub lag: ReceptionLag,
 }
 
-impl Block {
+impl BlockEntry {
     pub fn of(series: u32, offset: u64, sealed: &Sealed) -> Self {
         Self {
             series,
@@ -98,11 +98,11 @@ pub struct SeriesTotal {
 
 impl SeriesTotal {
     /// Adds up the blocks of one series. There must be at least one.
-    fn of(blocks: &[Block]) -> Self {
+    fn of(blocks: &[BlockEntry]) -> Self {
         let series = blocks[0].series;
         let mut total =
             Self { series, samples: 0, alive: 0, bytes: 0, min: i64::MAX, max: i64::MIN };
-        for Block { header, .. } in blocks {
+        for BlockEntry { header, .. } in blocks {
             total.samples += u64::from(header.count);
             total.alive += u64::from(header.alive);
             total.bytes += header.payload_bytes;
@@ -206,13 +206,13 @@ impl<'a> DirectoryParser<'a> {
         Ok(Named { id: self.u32()?, topic: self.u32()?, name: self.text()?, point: self.text()? })
     }
 
-    fn block(&mut self) -> Result<Block, DirectoryError> {
+    fn block(&mut self) -> Result<BlockEntry, DirectoryError> {
         let series = self.u32()?;
         let offset = self.u64()?;
         let header_bytes = self.bytes()?;
         let header = BlockHeader::read(header_bytes).map_err(DirectoryError::InvalidHeader)?;
         let flags = BlockHeader::flags(header_bytes);
-        Ok(Block {
+        Ok(BlockEntry {
             series,
             offset,
             header,
@@ -264,7 +264,7 @@ mod tests {
             encoding: Encoding::Raw,
             stats: Vec::new(),
         };
-        let block = |series| Block {
+        let block = |series| BlockEntry {
             series,
             offset: 16,
             header: header.clone(),

@@ -22,10 +22,10 @@ use super::block::decode::{self, Decoded};
 use super::block::encode::Sealed;
 use super::block::pick;
 use super::block::plan::Plan;
-use super::directory::{Block, Directory, SeriesTotal};
+use super::directory::{BlockEntry, Directory, SeriesTotal};
 use crate::base::StoreError;
 use crate::catalog::Named;
-use crate::index::{Entry, Kind};
+use crate::index::{Entry, FileKind};
 use crate::journal::record::{array_at, put_at, u32_at, u64_at};
 
 /// First and last bytes of a file.
@@ -91,7 +91,7 @@ pub fn image(
     let mut first = i64::MAX;
     let mut last = i64::MIN;
     for (series, sealed) in blocks {
-        directory.blocks.push(Block::of(series, out.len() as u64, sealed));
+        directory.blocks.push(BlockEntry::of(series, out.len() as u64, sealed));
         out.extend_from_slice(&sealed.data);
         first = first.min(sealed.header.min_time);
         last = last.max(sealed.header.max_time);
@@ -165,7 +165,7 @@ impl SampleFile {
         let max = totals.iter().map(|total| total.max).max().unwrap_or_default();
         let rows = totals.iter().map(|total| total.samples).sum();
         let entry =
-            Entry { kind: Kind::Samples, number, seq: directory.seq, min, max, rows, bytes };
+            Entry { kind: FileKind::Samples, number, seq: directory.seq, min, max, rows, bytes };
         Ok(Self::new(entry, path.to_owned(), directory, Some(Arc::new(file))))
     }
 
@@ -203,7 +203,7 @@ impl SampleFile {
     pub fn read<R>(
         &self,
         block: usize,
-        decode: impl FnOnce(&Block, &[u8]) -> Result<R, DecodeError>,
+        decode: impl FnOnce(&BlockEntry, &[u8]) -> Result<R, DecodeError>,
     ) -> Result<R, StoreError> {
         self.read_start(block, self.directory.blocks[block].header.data_len as usize, decode)
     }
@@ -213,7 +213,7 @@ impl SampleFile {
         &self,
         block: usize,
         len: usize,
-        decode: impl FnOnce(&Block, &[u8]) -> Result<R, DecodeError>,
+        decode: impl FnOnce(&BlockEntry, &[u8]) -> Result<R, DecodeError>,
     ) -> Result<R, StoreError> {
         let read = self.read_bytes(block, 0..len);
         let block = &self.directory.blocks[block];
@@ -226,7 +226,7 @@ impl SampleFile {
         }
     }
 
-    fn damaged(&self, block: &Block, what: &str) -> StoreError {
+    fn damaged(&self, block: &BlockEntry, what: &str) -> StoreError {
         let series = self.directory.series.iter().find(|series| series.id == block.series);
         let name = series.map_or("?", |series| &series.name);
         let what = format!("block of {name} at {} ns: {what}", block.header.min_time);
@@ -282,19 +282,19 @@ impl SampleFile {
 /// A view of a sample file with flipped bits corrected: at most one in each block and one in the
 /// directory.
 pub fn salvage(file: Arc<dyn ReadAt>) -> io::Result<Repaired> {
-    let mut mended = Repaired { file, flips: Vec::new() };
-    let repaired_directory = mended.ends(MAGIC, VERSION, TRAILER, trailer_field::CRC)?;
+    let mut corrected = Repaired { file, flips: Vec::new() };
+    let repaired_directory = corrected.ends(MAGIC, VERSION, TRAILER, trailer_field::CRC)?;
     if repaired_directory.is_none() {
-        return Ok(mended);
+        return Ok(corrected);
     }
 
     // The path is only for the error, which is dropped.
     let path = Path::new("");
-    let Ok(directory) = read_directory(path, &mended) else { return Ok(mended) };
-    for Block { offset, header, .. } in &directory.blocks {
-        mended.check(*offset, header.data_len as usize, header.data_crc)?;
+    let Ok(directory) = read_directory(path, &corrected) else { return Ok(corrected) };
+    for BlockEntry { offset, header, .. } in &directory.blocks {
+        corrected.check(*offset, header.data_len as usize, header.data_crc)?;
     }
-    Ok(mended)
+    Ok(corrected)
 }
 
 /// Reads and checks everything but the blocks.

@@ -10,7 +10,7 @@ use super::block::by_instance::{BlockLimit, encode_searchable, is_fast, suits_in
 use super::block::encode::Sealed;
 use super::block::plan::Plan;
 use super::block::rows::{NO_PERIOD, OpenBlock};
-use super::directory::Block;
+use super::directory::BlockEntry;
 use super::file::SampleFile;
 use super::unpack::unpack;
 use crate::base::StoreError;
@@ -23,20 +23,20 @@ struct StoredBlock<'f> {
 }
 
 impl<'f> StoredBlock<'f> {
-    fn entry(self) -> &'f Block {
+    fn entry(self) -> &'f BlockEntry {
         &self.file.directory.blocks[self.number]
     }
 
     fn unpack_into(self, open: &mut OpenBlock, plan: Option<&Plan>) -> Result<(), StoreError> {
         let rows = self.file.rows(self.number, plan)?;
-        let Block { series, header, .. } = self.entry();
+        let BlockEntry { series, header, .. } = self.entry();
         unpack(&rows, *series, header, |head, payload| open.push(head, payload));
         Ok(())
     }
 
     /// Whether the block is more than half full, and so not worth merging.
     fn is_settled(self, limit: BlockLimit, sizes: MergeSizes) -> bool {
-        let Block { header, is_by_instance, .. } = self.entry();
+        let BlockEntry { header, is_by_instance, .. } = self.entry();
         let is_spared = sizes.spares_fast_series
             && !is_by_instance
             && is_fast(header.payload_bytes, header.min_time, header.max_time);
@@ -73,7 +73,7 @@ pub fn merge_blocks(
     // Blocks are merged in the order of their arrival, which the encoder's sort by time keeps among
     // equal times.
     stored.sort_by_key(|block| {
-        let Block { series, header, .. } = block.entry();
+        let BlockEntry { series, header, .. } = block.entry();
         (*series, header.first_seq, header.min_time)
     });
 

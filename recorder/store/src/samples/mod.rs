@@ -22,7 +22,7 @@ pub(crate) use block::plan::Plan;
 pub(crate) use block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 pub(crate) use buffer::{BLOCK_PERIOD_NS, EncodedCut, SampleBuffers, rows_cost};
 pub(crate) use deferred::DeferredFiles;
-pub(crate) use directory::{Block, Directory};
+pub(crate) use directory::{BlockEntry, Directory};
 pub(crate) use file::{SampleFile, image, salvage};
 pub(crate) use merge::{MergeSizes, merge_blocks};
 pub(crate) use remote::{RemoteSampleFile, SampleSource};

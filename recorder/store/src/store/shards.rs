@@ -18,7 +18,7 @@ use crate::base::StoreError;
 use crate::catalog::TopicId;
 use crate::deletion::predicate::{Deletion, Predicate};
 use crate::engine::WriteOrigin;
-use crate::index::Kind;
+use crate::index::FileKind;
 use crate::replication::shards::{GroupId, MovedMarks, ShardMap, Shards, transfer};
 
 /// Beyond this, a recorder forgets the series that it has parsed for all groups.
@@ -67,7 +67,7 @@ impl Store {
     /// About how many rows and samples it has. A row that was written twice may count twice.
     pub fn stored(&self) -> u64 {
         let files = self.shared.listed_files();
-        let sample_files = files.iter().filter(|file| file.kind == Kind::Samples);
+        let sample_files = files.iter().filter(|file| file.kind == FileKind::Samples);
         let samples_in_files: u64 = sample_files.map(|file| file.rows).sum();
 
         let state = self.shared.state.lock();

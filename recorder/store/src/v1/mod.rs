@@ -9,5 +9,5 @@ mod watermarks;
 
 pub(crate) use key::{BLOCK, BlockKey, SERIES, WATERMARK, Watermark, series_of};
 pub(crate) use path::{ShardKey, period_ns, period_of};
-pub(crate) use shard::{Content, content};
-pub(crate) use watermarks::{Marks, highest_watermark, last_series};
+pub(crate) use shard::{ShardContent, content};
+pub(crate) use watermarks::{WatermarkCache, highest_watermark, last_series};

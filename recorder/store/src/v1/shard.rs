@@ -1,7 +1,7 @@
 //! Reads and rewrites a whole *shard*, an LMDB environment in which format 1 kept blocks of
 //! samples.
 //!
-//! Repair and deletion load a shard into a [`Content`], change that, and put it back. A shard's
+//! Repair and deletion load a shard into a [`ShardContent`], change that, and put it back. A shard's
 //! *watermarks* say up to which journal record it has the samples of each series.
 
 use std::collections::{BTreeMap, HashMap};
@@ -18,14 +18,14 @@ use crate::samples::BlockHeader;
 
 /// The contents of a shard.
 #[derive(Default)]
-pub struct Content {
+pub struct ShardContent {
     /// The header and the encoded data of each block.
     pub blocks: BTreeMap<BlockKey, (BlockHeader, Vec<u8>)>,
     /// The name record of each series.
     pub names: BTreeMap<u32, Vec<u8>>,
 }
 
-impl Content {
+impl ShardContent {
     /// Replaces the shard in a folder atomically, or removes the folder if there are no blocks. The
     /// watermarks cover only the remaining blocks, so that recovery replays what the journal still
     /// has of the others.
@@ -93,9 +93,9 @@ impl View<'_> {
 }
 
 /// Reads an undamaged shard.
-pub fn content(dir: &Path) -> Result<Content, StoreError> {
+pub fn content(dir: &Path) -> Result<ShardContent, StoreError> {
     read(dir, |view| {
-        let mut content = Content::default();
+        let mut content = ShardContent::default();
         // In key order, the data of all blocks comes before their headers.
         let mut awaiting_header = HashMap::new();
         view.range(&[0], &[u8::MAX], |key, value| {

@@ -15,14 +15,14 @@ use crate::index::lmdb::has_data;
 use crate::index::lmdb::read::{check, read};
 
 /// Reads the watermarks of shards on demand.
-pub struct Marks<'a> {
+pub struct WatermarkCache<'a> {
     dir: &'a Path,
     period_ns: i64,
     /// The watermarks of the shards that were read so far, by series id.
     known: HashMap<ShardKey, HashMap<u32, Watermark>>,
 }
 
-impl<'a> Marks<'a> {
+impl<'a> WatermarkCache<'a> {
     pub fn new(dir: &'a Path, period_ns: i64) -> Self {
         Self { dir, period_ns, known: HashMap::new() }
     }

@@ -50,7 +50,7 @@ pub(crate) enum WorkerRequest {
     },
 }
 
-/// A question about a snapshot, with a single reply.
+/// A request that a replica group answers from its snapshot, with a single reply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum SnapshotCall {
     /// Returns `()`, and so only the [`SessionNotes`] that come with every reply.

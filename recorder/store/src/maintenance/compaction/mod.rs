@@ -19,7 +19,7 @@ use tidewire_memory::Charge;
 
 use crate::base::{StoreError, Work};
 use crate::engine::Shared;
-use crate::index::{Entry, Kind, Volumes};
+use crate::index::{Entry, FileKind, Volumes};
 use crate::rows::{RowFile, TableState};
 use crate::samples::{MergeSizes, SampleFile, merge_blocks};
 use picker::{MAX_FILE_ROWS, MergeCandidate, MergeThreshold, bystanders, pick, shortlist};
@@ -234,8 +234,9 @@ impl Compactor {
         let mut listed = self.shared.listed_files();
         let state = self.shared.state.lock();
         // A file with deferred blocks is about to be rewritten anyway.
-        listed
-            .retain(|entry| entry.kind == Kind::Samples && !state.deferred.contains(entry.number));
+        listed.retain(|entry| {
+            entry.kind == FileKind::Samples && !state.deferred.contains(entry.number)
+        });
         let volumes = state.tables.volumes.clone();
         drop(state);
 

@@ -234,13 +234,13 @@ fn keeps_overwrites(files: &[MergeCandidate], members: &[usize]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::index::Kind;
+    use crate::index::FileKind;
 
     fn file(number: u64, hours: std::ops::Range<i64>, rows: u64) -> MergeCandidate {
         let hour = 3_600_000_000_000;
         let (min, max) = (hours.start * hour, hours.end * hour - 1);
         let entry =
-            Entry { kind: Kind::Tables, number, seq: number, min, max, rows, bytes: rows * 3 };
+            Entry { kind: FileKind::Tables, number, seq: number, min, max, rows, bytes: rows * 3 };
         MergeCandidate { entry, volume: None, max_age: None, tables: Some(vec![1]) }
     }
 
@@ -259,7 +259,7 @@ mod tests {
                 chosen.iter().rev().for_each(|position| drop(files.remove(*position)));
                 let number = 1000 + written;
                 let entry =
-                    Entry { kind: Kind::Tables, number, seq, min, max, rows, bytes: rows * 3 };
+                    Entry { kind: FileKind::Tables, number, seq, min, max, rows, bytes: rows * 3 };
                 files.push(MergeCandidate {
                     entry,
                     volume: None,

@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use super::rewrite::MergeOutcome;
 use crate::base::StoreError;
 use crate::engine::Shared;
-use crate::index::{Entry, Kind};
+use crate::index::{Entry, FileKind};
 use crate::rows::RowFile;
 use crate::samples::{SampleFile, Sealed, encode_searchable, select};
 
@@ -26,8 +26,8 @@ impl Shared {
     /// lock.
     pub fn split_at(&self, entry: Entry, time: i64) -> Result<(), StoreError> {
         let halves = match entry.kind {
-            Kind::Tables => self.split_rows(entry, time),
-            Kind::Samples => self.split_samples(entry, time),
+            FileKind::Tables => self.split_rows(entry, time),
+            FileKind::Samples => self.split_samples(entry, time),
         }?;
         self.replace_files(&[entry], halves)
     }

@@ -13,9 +13,9 @@ use crate::catalog::{self, Catalog, Named};
 use crate::files::{OsFiles, replace};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::PageFile;
-use crate::index::{Kind, Listing};
+use crate::index::{FileKind, Listing};
 use crate::journal::record::{Record, array_at};
-use crate::journal::segment::{self, CATALOG_MAGIC, HEADER, Head};
+use crate::journal::segment::{self, CATALOG_MAGIC, HEADER, SegmentHeader};
 use crate::maintenance::verify::journal::Segment;
 use crate::samples::SampleFile;
 use crate::v1::{SERIES, WATERMARK, Watermark, path, series_of};
@@ -37,7 +37,7 @@ impl Repair<'_> {
         let mut damage = self.load_catalog(&path, bytes);
 
         let mut named = Vec::new();
-        for entry in listing.parts.iter().filter(|entry| entry.kind == Kind::Samples) {
+        for entry in listing.parts.iter().filter(|entry| entry.kind == FileKind::Samples) {
             if let Ok(file) = SampleFile::open(self.dir, *entry, false) {
                 named.extend(file.directory.series.iter().cloned());
             }
@@ -53,7 +53,7 @@ impl Repair<'_> {
             return Ok(());
         }
 
-        let last_stored_seq = listing.through.max(listing.sealed).max(last_shard_seq);
+        let last_stored_seq = listing.last_row_seq.max(listing.last_sample_seq).max(last_shard_seq);
         self.reserve_used_numbers(&named, last_stored_seq, segments);
         if self.quarantine(&path, damage)? {
             let image = self.catalog.image();
@@ -68,7 +68,7 @@ impl Repair<'_> {
         for offset in log::correct_bit_flips(&mut bytes) {
             damage.push(Damage::flipped_bit(path, offset));
         }
-        if let Head::Bad(what) = segment::read_header(&bytes, CATALOG_MAGIC) {
+        if let SegmentHeader::Bad(what) = segment::read_header(&bytes, CATALOG_MAGIC) {
             damage.push(Damage::new(path, 0, what));
         }
 

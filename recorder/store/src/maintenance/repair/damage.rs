@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::index::{Entry, Kind};
+use crate::index::{Entry, FileKind};
 use crate::samples::BlockHeader;
 
 /// Damage at a byte offset of a file, and the data that it has cost.
@@ -49,8 +49,8 @@ impl Damage {
 
     pub(super) fn losing_file(mut self, entry: &Entry) -> Self {
         match entry.kind {
-            Kind::Tables => self.rows = entry.rows,
-            Kind::Samples => self.samples = entry.rows,
+            FileKind::Tables => self.rows = entry.rows,
+            FileKind::Samples => self.samples = entry.rows,
         }
         self.between(entry.min, entry.max)
     }

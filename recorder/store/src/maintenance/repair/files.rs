@@ -22,7 +22,7 @@ use super::index::RepairedIndex;
 use super::{Damage, Repair};
 use crate::base::{PARTS, StoreError};
 use crate::files::{OsFiles, sync_names};
-use crate::index::{Entry, Kind};
+use crate::index::{Entry, FileKind};
 use crate::maintenance::verify::block::{check_block, check_block_checksum};
 use crate::rows::table_error;
 use crate::samples::{Encoding, SampleFile, image, salvage as salvage_samples};
@@ -81,30 +81,30 @@ impl Repair<'_> {
         file: Arc<dyn ReadAt>,
     ) -> Result<(), StoreError> {
         let path = entry.path(self.dir);
-        // `mended` reads as the file would without its flipped bits.
-        let mended = match entry.kind {
-            Kind::Tables => salvage_rows(file.clone()),
-            Kind::Samples => salvage_samples(file.clone()),
+        // `corrected` reads as the file would without its flipped bits.
+        let corrected = match entry.kind {
+            FileKind::Tables => salvage_rows(file.clone()),
+            FileKind::Samples => salvage_samples(file.clone()),
         };
         // After an I/O error there is nothing to correct.
-        let mended = Arc::new(mended.unwrap_or(Repaired { file, flips: Vec::new() }));
-        let file: Arc<dyn ReadAt> = mended.clone();
+        let corrected = Arc::new(corrected.unwrap_or(Repaired { file, flips: Vec::new() }));
+        let file: Arc<dyn ReadAt> = corrected.clone();
         let lost = self.survey(&path, entry, &file, None)?;
         if lost.is_empty() {
-            return self.write_corrected(&path, &mended);
+            return self.write_corrected(&path, &corrected);
         }
 
-        let flips = mended.flips.iter().map(|(offset, _)| Damage::flipped_bit(&path, *offset));
+        let flips = corrected.flips.iter().map(|(offset, _)| Damage::flipped_bit(&path, *offset));
         if !self.quarantine(&path, flips.chain(lost).collect())? {
             return Ok(());
         }
 
-        let number = index.listing.next;
+        let number = index.listing.next_file_number;
         let mut new = SalvagedFile::new(self.dir, number)?;
         self.survey(&path, entry, &file, Some(&mut new))?;
         let new = new.finish(self.dir, entry, number)?;
         index.change(self.dir, |listing| {
-            listing.next = number + 1;
+            listing.next_file_number = number + 1;
             listing.parts.retain(|listed| *listed != entry);
             listing.parts.extend(new);
             listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
@@ -114,9 +114,9 @@ impl Repair<'_> {
     }
 
     /// Replaces a file by a copy with its flipped bits corrected.
-    pub fn write_corrected(&mut self, path: &Path, mended: &Repaired) -> Result<(), StoreError> {
+    pub fn write_corrected(&mut self, path: &Path, corrected: &Repaired) -> Result<(), StoreError> {
         let flips =
-            mended.flips.iter().map(|(offset, _)| Damage::flipped_bit(path, *offset)).collect();
+            corrected.flips.iter().map(|(offset, _)| Damage::flipped_bit(path, *offset)).collect();
         if !self.quarantine(path, flips)? {
             return Ok(());
         }
@@ -124,12 +124,12 @@ impl Repair<'_> {
         let temporary = path.with_extension("tmp");
         let write = || -> io::Result<()> {
             let mut output = File::create(&temporary)?;
-            let size = mended.size()?;
+            let size = corrected.size()?;
             let mut offset = 0;
             let mut buffer = vec![0; WRITE_BUFFER_BYTES];
             while offset < size {
                 let chunk = &mut buffer[..(size - offset).min(WRITE_BUFFER_BYTES as u64) as usize];
-                mended.read_at(chunk, offset)?;
+                corrected.read_at(chunk, offset)?;
                 output.write_all(chunk)?;
                 offset += chunk.len() as u64;
             }
@@ -150,8 +150,8 @@ impl Repair<'_> {
         output: Option<&mut SalvagedFile>,
     ) -> Result<Vec<Damage>, StoreError> {
         let found = match entry.kind {
-            Kind::Tables => survey_rows(path, entry, file, output),
-            Kind::Samples => self.survey_samples(path, entry, file, output),
+            FileKind::Tables => survey_rows(path, entry, file, output),
+            FileKind::Samples => self.survey_samples(path, entry, file, output),
         };
         match found {
             Err(StoreError::Damaged { offset, what, .. }) => {

@@ -84,7 +84,7 @@ impl Repair<'_> {
         let lacks_files = listing.parts.iter().any(|entry| !entry.path(self.dir).exists());
         let paths = index::files(self.dir)?;
         let mut numbers = paths.iter().filter_map(|path| number(path));
-        Ok(lacks_files && numbers.any(|number| number >= listing.next))
+        Ok(lacks_files && numbers.any(|number| number >= listing.next_file_number))
     }
 
     /// Lists the files anew, and keeps the databases and tables of `old`.
@@ -108,7 +108,7 @@ impl Repair<'_> {
         listing.databases = salvaged.databases;
         listing.marks = salvaged.marks;
         listing.mark_rollups_dirty();
-        listing.next = listing.next.max(salvaged.next);
+        listing.next_file_number = listing.next_file_number.max(salvaged.next_file_number);
         listing.add_tables(salvaged.tables.into_values());
         let topics = Catalog::read(self.dir).unwrap_or_default().topics;
         listing.add_rollup_sources(|name| {
@@ -166,10 +166,10 @@ impl Repair<'_> {
                 _ => continue,
             };
             let file = fs::File::open(&path).map_err(StoreError::io(&path, "open"))?;
-            let mended: Repaired =
+            let corrected: Repaired =
                 salvage(Arc::new(file)).map_err(StoreError::io(&path, "read"))?;
-            if !mended.flips.is_empty() {
-                self.write_corrected(&path, &mended)?;
+            if !corrected.flips.is_empty() {
+                self.write_corrected(&path, &corrected)?;
             }
         }
         Ok(())

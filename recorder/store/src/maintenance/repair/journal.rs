@@ -11,7 +11,7 @@ use crate::base::{JOURNAL, StoreError};
 use crate::files::{OsFiles, replace};
 use crate::journal::follows;
 use crate::journal::record::{PREFIX, Record, SAMPLE_FIXED, u32_at, u64_at};
-use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
+use crate::journal::segment::{self, HEADER, JOURNAL_MAGIC, SegmentHeader};
 use crate::maintenance::verify::journal::{FIRST_SEQ_OFFSET, Segment};
 
 // The body of a sample's record begins with its kind, and has these fields.
@@ -30,8 +30,9 @@ impl Repair<'_> {
             self.advance(bytes.len() as u64);
 
             let flips = log::correct_bit_flips(&mut bytes);
-            let mended = flips.iter().map(|offset| Damage::flipped_bit(&path, *offset)).collect();
-            if !flips.is_empty() && self.quarantine(&path, mended)? {
+            let corrected =
+                flips.iter().map(|offset| Damage::flipped_bit(&path, *offset)).collect();
+            if !flips.is_empty() && self.quarantine(&path, corrected)? {
                 replace(&OsFiles, &path, &bytes).map_err(StoreError::io(&path, "write"))?;
             }
             segments.push(Segment { path, first_seq: file.first_seq, bytes });
@@ -45,13 +46,13 @@ impl Repair<'_> {
         for (position, segment) in segments.iter().enumerate() {
             let mut damage = Vec::new();
             match segment::read_header(&segment.bytes, JOURNAL_MAGIC) {
-                Head::Good { first_seq, .. } if first_seq == segment.first_seq => {}
-                Head::Good { .. } => {
+                SegmentHeader::Good { first_seq, .. } if first_seq == segment.first_seq => {}
+                SegmentHeader::Good { .. } => {
                     let what = "the file name does not match its header";
                     damage.push(Damage::new(&segment.path, FIRST_SEQ_OFFSET, what));
                 }
-                Head::Short => continue,
-                Head::Bad(what) => damage.push(Damage::new(&segment.path, 0, what)),
+                SegmentHeader::Short => continue,
+                SegmentHeader::Bad(what) => damage.push(Damage::new(&segment.path, 0, what)),
             }
 
             // The header of the next segment tells up to which seq this one was on disk.

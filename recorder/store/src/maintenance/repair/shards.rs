@@ -19,7 +19,7 @@ use crate::maintenance::verify::shard::verify_shard;
 use crate::samples::{BlockHeader, Encoding};
 use crate::v1::key::INDEX;
 use crate::v1::{
-    BLOCK, BlockKey, Content, SERIES, ShardKey, WATERMARK, Watermark, path, series_of,
+    BLOCK, BlockKey, SERIES, ShardContent, ShardKey, WATERMARK, Watermark, path, series_of,
 };
 
 /// The readable entries of a shard.
@@ -94,7 +94,7 @@ impl Repair<'_> {
                 let last = first.saturating_add(self.period_ns - 1);
                 let lost =
                     Damage::new(&path, page.offset, page.what).uncounted().between(first, last);
-                (Content::default(), vec![lost])
+                (ShardContent::default(), vec![lost])
             }
         };
 
@@ -120,7 +120,7 @@ impl Repair<'_> {
         &self,
         path: &Path,
         file: &PageFile,
-    ) -> Result<(Content, Vec<Damage>), StoreError> {
+    ) -> Result<(ShardContent, Vec<Damage>), StoreError> {
         let mut entries = ShardEntries::default();
         let salvaged =
             file.salvage(&|_| true, &mut |key, value, offset| entries.add(key, value, offset));
@@ -137,7 +137,7 @@ impl Repair<'_> {
             damage.push(Damage { uncounted, ..Damage::new(path, page.offset, page.what) });
         }
 
-        let mut kept = Content { names: entries.names, ..Content::default() };
+        let mut kept = ShardContent { names: entries.names, ..ShardContent::default() };
         for (key, header) in entries.headers {
             if let Some(watermark) = entries.watermarks.get_mut(&key.series) {
                 watermark.samples = watermark.samples.saturating_sub(header.count.into());

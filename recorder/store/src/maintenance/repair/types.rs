@@ -10,7 +10,7 @@ use tidewire_idl::{Codec, TypeDescriptor};
 use super::{Damage, Repair};
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
-use crate::index::{Kind, Listing};
+use crate::index::{FileKind, Listing};
 use crate::maintenance::verify::block::check_block_data;
 use crate::samples::{Encoding, Plan, SampleFile, Sealed};
 use crate::v1::{content, path};
@@ -64,7 +64,7 @@ impl Repair<'_> {
         };
 
         let mut found = Vec::new();
-        for entry in listing.parts.iter().filter(|entry| entry.kind == Kind::Samples) {
+        for entry in listing.parts.iter().filter(|entry| entry.kind == FileKind::Samples) {
             let Ok(file) = SampleFile::open(self.dir, *entry, true) else { continue };
             let blocks = &file.directory.blocks;
             let positions = (0..blocks.len()).filter(|&position| {

@@ -12,7 +12,7 @@ use crate::base::{DAY, StoreError, disk_bytes};
 use crate::catalog::{Retention, cutoff};
 use crate::engine::Shared;
 use crate::index::lmdb::read::read;
-use crate::index::{Entry, Kind, Rollup};
+use crate::index::{Entry, FileKind, Rollup};
 use crate::rows::{Parts, RowFile};
 use crate::samples::SampleFile;
 use crate::v1::{ShardKey, path};
@@ -142,7 +142,7 @@ impl Shared {
         retention: &Retention,
         expiry_time: i64,
     ) -> Result<Aging, StoreError> {
-        if entry.kind == Kind::Samples {
+        if entry.kind == FileKind::Samples {
             let file = SampleFile::open(&self.dir, entry, false)?;
             let max_age = self.sample_file_max_age(&file);
             let is_trim_due = has_overdue_block(&file, retention, expiry_time);

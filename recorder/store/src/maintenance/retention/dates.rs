@@ -12,10 +12,10 @@ use tidewire_text::duration::saturating_nanos;
 use crate::catalog::cutoff;
 use crate::engine::Shared;
 use crate::files::replace;
-use crate::index::{Entry, Kind, late_rows};
+use crate::index::{Entry, FileKind, late_rows};
 use crate::rollups::expiry::Expiring;
 use crate::rows::Parts;
-use crate::samples::{Block, SampleFile};
+use crate::samples::{BlockEntry, SampleFile};
 
 /// The dates of a file, in ns since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,8 +56,8 @@ impl Shared {
         known: &mut KnownDates,
     ) -> Option<FileDates> {
         match entry.kind {
-            Kind::Samples => self.dates_of_samples(entry, known),
-            Kind::Tables => self.dates_of_rows(entry, parts),
+            FileKind::Samples => self.dates_of_samples(entry, known),
+            FileKind::Tables => self.dates_of_rows(entry, parts),
         }
     }
 
@@ -66,8 +66,8 @@ impl Shared {
             Some(dates) => *dates,
             None => {
                 let file = SampleFile::open(&self.dir, entry, false).ok()?;
-                let first = file.directory.blocks.iter().map(Block::first_date).min()?;
-                let last = file.directory.blocks.iter().map(Block::last_date).max()?;
+                let first = file.directory.blocks.iter().map(BlockEntry::first_date).min()?;
+                let last = file.directory.blocks.iter().map(BlockEntry::last_date).max()?;
                 *known.0.entry(entry.number).or_insert(FileDates::between(first, last))
             }
         };

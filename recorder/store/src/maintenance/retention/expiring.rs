@@ -13,7 +13,7 @@ use super::candidates::ExpiryTarget;
 use super::plan::{ExpiryAction, PlannedRemoval};
 use crate::catalog::{Retention, cutoff};
 use crate::engine::Shared;
-use crate::index::{Entry, Kind};
+use crate::index::{Entry, FileKind};
 use crate::rollups::expiry::Expiring;
 use crate::rows::{RowFile, Tables};
 use crate::samples::SampleFile;
@@ -39,8 +39,8 @@ impl Shared {
                 topics.iter().map(|topic| of_topic(topic, times.clone(), candidate.seq())).collect()
             }
             ExpiryTarget::File(entry) => match entry.kind {
-                Kind::Samples => self.expiring_samples(*entry, retention, removed_before),
-                Kind::Tables => self.expiring_rows(*entry, retention, removed_before),
+                FileKind::Samples => self.expiring_samples(*entry, retention, removed_before),
+                FileKind::Tables => self.expiring_rows(*entry, retention, removed_before),
             },
         };
         expiring.retain(|data| !data.times.is_empty());

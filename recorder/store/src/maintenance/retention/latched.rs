@@ -5,10 +5,10 @@
 
 use crate::catalog::Named;
 use crate::engine::Shared;
-use crate::index::Kind;
+use crate::index::FileKind;
 use crate::reader::latched::Latest;
 use crate::samples::block::encode::encode;
-use crate::samples::{Block, OpenBlock, SampleFile, Sealed, unpack};
+use crate::samples::{BlockEntry, OpenBlock, SampleFile, Sealed, unpack};
 
 impl Shared {
     /// New blocks, each with its series, for the latched samples that would go with the expiring
@@ -16,7 +16,7 @@ impl Shared {
     pub fn latched_blocks(
         &self,
         file: &SampleFile,
-        expires: &dyn Fn(&Block) -> bool,
+        expires: &dyn Fn(&BlockEntry) -> bool,
     ) -> Vec<(u32, Sealed)> {
         let mut kept = Vec::new();
         for series in &file.directory.series {
@@ -31,7 +31,7 @@ impl Shared {
         &self,
         file: &SampleFile,
         series: &Named,
-        expires: &dyn Fn(&Block) -> bool,
+        expires: &dyn Fn(&BlockEntry) -> bool,
     ) -> Option<Sealed> {
         let meta = self.state.lock().topics.meta(series.topic)?;
         let blocks = &file.directory.blocks;
@@ -69,7 +69,7 @@ impl Shared {
     fn has_later_samples(&self, series: u32, time: i64) -> bool {
         let listed = self.listed_files();
         let later =
-            listed.into_iter().filter(|entry| entry.kind == Kind::Samples && entry.max > time);
+            listed.into_iter().filter(|entry| entry.kind == FileKind::Samples && entry.max > time);
         let mut files = later.filter_map(|entry| SampleFile::open(&self.dir, entry, false).ok());
         files.any(|file| file.totals.iter().any(|total| total.series == series && total.max > time))
     }

@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering;
 
 use crate::base::{DAY, StoreError};
 use crate::engine::Shared;
-use crate::index::Kind;
+use crate::index::FileKind;
 use crate::samples::{SampleFile, Sealed};
 use candidates::{CandidateMemo, ExpiryTarget};
 use plan::{ExpiryAction, ExpiryReason, PlannedRemoval, plan_removals};
@@ -103,7 +103,7 @@ impl Shared {
         if memo.latched_until.contains_key(&entry.number) {
             return None;
         }
-        if entry.kind != Kind::Samples || removal.action != ExpiryAction::Remove {
+        if entry.kind != FileKind::Samples || removal.action != ExpiryAction::Remove {
             return Some(Vec::new());
         }
         let Ok(file) = SampleFile::open(&self.dir, entry, false) else { return Some(Vec::new()) };

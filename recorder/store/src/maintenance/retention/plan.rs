@@ -130,12 +130,13 @@ mod tests {
     use super::super::dates::FileDates;
     use super::*;
     use crate::base::DAY;
-    use crate::index::{Entry, Kind};
+    use crate::index::{Entry, FileKind};
 
     fn old(age: Option<u64>) -> impl Fn(&(i64, i64, u64)) -> ExpiryCandidate {
         move |(min, max, bytes)| {
             let (min, max, bytes) = (min * DAY, max * DAY, *bytes);
-            let entry = Entry { kind: Kind::Tables, number: 1, seq: 1, min, max, rows: 1, bytes };
+            let entry =
+                Entry { kind: FileKind::Tables, number: 1, seq: 1, min, max, rows: 1, bytes };
             let age = age.map(|days| Duration::from_secs(days * 86_400));
             let due = age.is_some_and(|age| min < 100 * DAY - age.as_nanos() as i64);
             let dates = FileDates::between(min, max);

@@ -14,9 +14,9 @@ use super::plan::{ExpiryAction, PlannedRemoval};
 use crate::base::{StoreError, Work, format_utc};
 use crate::catalog::cutoff;
 use crate::engine::Shared;
-use crate::index::{Entry, Kind};
+use crate::index::{Entry, FileKind};
 use crate::maintenance::compaction::rewrite::OmittedRows;
-use crate::samples::{Block, SampleFile, Sealed};
+use crate::samples::{BlockEntry, SampleFile, Sealed};
 
 /// The log counts the tables or topics beyond this many instead of naming them.
 const MAX_LOGGED_NAMES: usize = 20;
@@ -45,8 +45,8 @@ impl Shared {
             }
             (ExpiryTarget::File(entry), ExpiryAction::Trim(before)) => {
                 let is_trimmed = match entry.kind {
-                    Kind::Samples => self.trim_samples(*entry, before, expiry_time)?,
-                    Kind::Tables => self.trim_rows(*entry, before, expiry_time)?,
+                    FileKind::Samples => self.trim_samples(*entry, before, expiry_time)?,
+                    FileKind::Tables => self.trim_rows(*entry, before, expiry_time)?,
                 };
                 if !is_trimmed {
                     return Ok(());
@@ -76,7 +76,7 @@ impl Shared {
         for series in &file.directory.series {
             cutoffs.insert(series.id, cutoff(retention.age(&series.name), expiry_time));
         }
-        let expires = |block: &Block| {
+        let expires = |block: &BlockEntry| {
             let series_cutoff = cutoffs.get(&block.series).copied().unwrap_or(i64::MIN);
             block.last_date() < before.max(series_cutoff)
         };
@@ -122,7 +122,7 @@ impl Shared {
 
     /// The tables or topics in a file, as the user names them. An unreadable file has none.
     fn names_in_file(&self, entry: Entry) -> Vec<String> {
-        if entry.kind == Kind::Samples {
+        if entry.kind == FileKind::Samples {
             let Ok(file) = SampleFile::open(&self.dir, entry, false) else { return Vec::new() };
             let topics: BTreeSet<String> =
                 file.directory.series.iter().map(|series| series.name.clone()).collect();

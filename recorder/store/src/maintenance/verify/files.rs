@@ -12,7 +12,7 @@ use super::VerifyReport;
 use super::block::check_block;
 use crate::base::{Problem, StoreError};
 use crate::catalog::Catalog;
-use crate::index::{Entry, Kind, Listing, TierAccess};
+use crate::index::{Entry, FileKind, Listing, TierAccess};
 use crate::rows::table_error;
 use crate::samples::{Encoding, Plan, SampleFile};
 
@@ -49,8 +49,8 @@ pub fn verify_file(
 ) -> bool {
     let path = entry.path(dir);
     let result = match entry.kind {
-        Kind::Samples => verify_sample_file(dir, entry, catalog, report),
-        Kind::Tables => verify_row_file(&path, entry, report),
+        FileKind::Samples => verify_sample_file(dir, entry, catalog, report),
+        FileKind::Tables => verify_row_file(&path, entry, report),
     };
     match result {
         Ok(()) => true,

@@ -13,7 +13,7 @@ use crate::catalog::Catalog;
 use crate::index::Listing;
 use crate::journal::follows;
 use crate::journal::record::Record;
-use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
+use crate::journal::segment::{self, HEADER, JOURNAL_MAGIC, SegmentHeader};
 use crate::lock::WriterLock;
 use crate::recovery::coverage;
 use crate::v1::{ShardKey, period_ns, period_of};
@@ -71,7 +71,7 @@ pub fn verify_continuity(
     if let Some(follows) = coverage::gap(listing, &contents)
         && report.shards == 0
     {
-        let from = listing.through.max(listing.sealed) + 1;
+        let from = listing.last_row_seq.max(listing.last_sample_seq) + 1;
         let what = format!(
             "the journal has a gap: seq {from} to {follows} are neither in a segment nor in a listed file"
         );
@@ -135,17 +135,17 @@ pub fn verify_segments(
 /// Returns `false` if the segment ends within its header, and so has no records.
 fn verify_header(segment: &Segment, report: &mut VerifyReport) -> bool {
     match segment::read_header(&segment.bytes, JOURNAL_MAGIC) {
-        Head::Good { first_seq, .. } if first_seq == segment.first_seq => {}
-        Head::Good { first_seq, .. } => {
+        SegmentHeader::Good { first_seq, .. } if first_seq == segment.first_seq => {}
+        SegmentHeader::Good { first_seq, .. } => {
             let what = format!("its header says it begins at journal seq {first_seq}");
             let remedy = "restore the file's name: the 20-digit seq";
             report.problems.push(Problem::new(&segment.path, FIRST_SEQ_OFFSET, what, remedy));
         }
-        Head::Short => {
+        SegmentHeader::Short => {
             report.torn_bytes += segment.bytes.len() as u64;
             return false;
         }
-        Head::Bad(what) => {
+        SegmentHeader::Bad(what) => {
             let remedy = "its records are still read on the next opening";
             report.problems.push(Problem::new(&segment.path, 0, what, remedy));
         }

@@ -116,7 +116,7 @@ pub fn verify(
         &manifest,
         catalog,
         &shard_seqs,
-        listing.sealed,
+        listing.last_sample_seq,
         &mut report,
     );
     progress(Progress { done: total, total });
@@ -189,7 +189,7 @@ pub(crate) fn verify_logs_and_metadata(dir: &Path) -> Result<Vec<Problem>, Store
     let mut report = VerifyReport::default();
     let segments = journal::read(dir, &mut report)?;
     let catalog = read_catalog(dir, &mut report);
-    let sealed = files::read_listing(dir, &mut report)?.sealed;
+    let sealed = files::read_listing(dir, &mut report)?.last_sample_seq;
     metadata::verify(dir, &mut report.problems);
 
     // The shards matter only for the counts, which are not returned.

@@ -11,7 +11,7 @@ use super::problems::{log_once, note_once};
 use crate::base::{INDEX, Problem, StoreError};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::read_meta;
-use crate::index::{Entry, Kind, Listing, Volumes};
+use crate::index::{Entry, FileKind, Listing, Volumes};
 use crate::reader::snapshot::{BrokenFile, FileDamage, IndexVersion, Snapshot};
 use crate::samples::SampleFile;
 
@@ -62,8 +62,8 @@ pub fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Resul
         return read_index(snapshot, problems);
     }
 
-    snapshot.index = txn.map(|txn| IndexVersion { txn, rows_in_files: listing.through });
-    Ok(listing.through)
+    snapshot.index = txn.map(|txn| IndexVersion { txn, rows_in_files: listing.last_row_seq });
+    Ok(listing.last_row_seq)
 }
 
 fn read_or_rebuild_listing(
@@ -93,7 +93,7 @@ fn open_sample_files(
     problems: &mut Vec<Problem>,
 ) -> Result<ListingStatus, StoreError> {
     let listed: Vec<Entry> =
-        listing.parts.iter().filter(|entry| entry.kind == Kind::Samples).copied().collect();
+        listing.parts.iter().filter(|entry| entry.kind == FileKind::Samples).copied().collect();
     let mut files = Vec::with_capacity(listed.len());
     let mut broken = Vec::new();
     for (position, entry) in listed.iter().enumerate() {
@@ -126,7 +126,7 @@ fn open_sample_files(
     }
     snapshot.files = files;
     snapshot.broken_files = broken;
-    snapshot.through_files = listing.sealed;
+    snapshot.through_files = listing.last_sample_seq;
     Ok(ListingStatus::Usable)
 }
 
@@ -148,7 +148,7 @@ fn update_tables(snapshot: &mut Snapshot, listing: &Listing) {
     // The index does not know tables of which all rows are in the journal.
     let registered = snapshot.registry.tables();
     for (id, runs) in &tables.active.runs {
-        if runs.iter().any(|(seq, _)| *seq > listing.through) {
+        if runs.iter().any(|(seq, _)| *seq > listing.last_row_seq) {
             catalog.add_table(registered[*id as usize].name.clone());
         }
     }

@@ -15,7 +15,7 @@ use super::problems::log_once;
 use crate::base::{JOURNAL, Problem, StoreError};
 use crate::journal::follows;
 use crate::journal::record::{Record, SampleHead};
-use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC, SegmentFile};
+use crate::journal::segment::{self, HEADER, JOURNAL_MAGIC, SegmentFile, SegmentHeader};
 use crate::reader::snapshot::Snapshot;
 
 /// The journal is read in pieces of this size, so that one buffered sample pins no more than that.
@@ -214,7 +214,7 @@ impl OpenSegment {
     fn check_header(&self, problems: &mut Vec<Problem>) -> Result<(), StoreError> {
         let mut header = [0; HEADER];
         self.file.read_exact_at(&mut header, 0).map_err(StoreError::io(&self.path, "read"))?;
-        if let Head::Bad(what) = segment::read_header(&header, JOURNAL_MAGIC) {
+        if let SegmentHeader::Bad(what) = segment::read_header(&header, JOURNAL_MAGIC) {
             let remedy = "its records are still read; run `tidewire verify`";
             log_once(problems, Problem::new(&self.path, 0, what, remedy));
         }

@@ -12,7 +12,7 @@ use super::status::files_of_volume;
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::engine::Shared;
-use crate::index::{Entry, Kind, Volume};
+use crate::index::{Entry, FileKind, Volume};
 use crate::rows::RowFile;
 use crate::samples::block::decode;
 use crate::samples::{Plan, SampleFile};
@@ -55,7 +55,7 @@ impl Shared {
         let mut tables = BTreeMap::new();
         let mut samples = Vec::new();
         for entry in &entries {
-            if entry.kind == Kind::Samples {
+            if entry.kind == FileKind::Samples {
                 samples.push(SampleFile::open(&self.dir, *entry, true)?);
                 continue;
             }

@@ -12,7 +12,7 @@ use super::local::Present;
 use super::status::files_of_volume;
 use crate::base::{Manifest, StoreError, WITH_VOLUMES};
 use crate::engine::Shared;
-use crate::index::{Content, Entry, Item, Kind, TopicName, Volume, Volumes};
+use crate::index::{Content, Entry, FileKind, Item, TopicName, Volume, Volumes};
 use crate::samples::SampleFile;
 
 impl Shared {
@@ -76,12 +76,12 @@ impl Shared {
 
     fn describe_for_peer(&self, entry: Entry) -> Result<Item, StoreError> {
         let topics = match entry.kind {
-            Kind::Tables => Vec::new(),
-            Kind::Samples => self.topics_of(&*SampleFile::open(&self.dir, entry, false)?),
+            FileKind::Tables => Vec::new(),
+            FileKind::Samples => self.topics_of(&*SampleFile::open(&self.dir, entry, false)?),
         };
         Ok(Item {
             number: entry.number,
-            samples: entry.kind == Kind::Samples,
+            samples: entry.kind == FileKind::Samples,
             first: entry.min,
             last: entry.max,
             rows: entry.rows,
