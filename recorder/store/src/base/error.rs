@@ -74,7 +74,7 @@ pub enum StoreError {
          file from a copy", file.display()
     )]
     Damaged { file: PathBuf, offset: u64, what: String },
-    /// An LMDB operation failed, on the index or on a shard of format 1.
+    /// An LMDB operation failed, on the index or on an LMDB environment of format 1.
     #[error("{}: {doing}: {source}; run `tidewire verify`", dir.display())]
     #[doc(alias = "Lmdb")]
     Shard { dir: PathBuf, doing: &'static str, source: heed::Error },

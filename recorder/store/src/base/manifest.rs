@@ -51,9 +51,9 @@ pub struct Manifest {
     /// Always `"tidewire recording"`.
     pub kind: String,
     pub format: u64,
-    /// The period of a shard of format 1, in seconds.
+    /// The period of an LMDB environment of format 1, in seconds.
     pub period_s: u64,
-    /// Which collection points share a shard of format 1.
+    /// Which collection points share an LMDB environment of format 1.
     pub partition: PartitionBy,
     /// When the recording was created: ns since the Unix epoch.
     pub created_ns: i64,

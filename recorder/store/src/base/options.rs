@@ -2,8 +2,8 @@
 //!
 //! A write goes to the *journal*, the write-ahead log, in a *group commit* with others. It also
 //! stays in memory, in a sample buffer or a memtable of rows, until it is *flushed* to a data file.
-//! Some options remain from format 1, which kept samples in one LMDB *shard* for each period and
-//! partition.
+//! Some options remain from format 1, which kept samples in one LMDB environment for each period
+//! and partition.
 //!
 //! ```
 //! use std::time::Duration;
@@ -25,28 +25,29 @@ use serde::{Deserialize, Serialize};
 use super::error::StoreError;
 use crate::files::{Files, OsFiles};
 
-/// Which collection points share a shard in a recording of format 1. Newer files hold all points.
+/// Which collection points share an LMDB environment in format 1. Newer files hold all points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "snake_case")]
 pub enum PartitionBy {
-    /// One shard per collection point.
+    /// One environment per collection point.
     #[default]
     Point,
     /// Points with the same first `/` segment share one: `plant/pump1` and `plant/pump2`.
     FirstSegment,
-    /// This many shards, by CRC-32 of the point: for thousands of points.
+    /// This many partitions, by CRC-32 of the point: for thousands of points.
     Hash(u32),
 }
 
 impl PartitionBy {
-    /// The shard's folder name for a point: every byte outside `[A-Za-z0-9._-]` percent-encoded.
+    /// The environment's folder name for a point: every byte outside `[A-Za-z0-9._-]`
+    /// percent-encoded.
     pub fn name(&self, point: &str) -> String {
         match self {
             Self::Point => escape(point),
             Self::FirstSegment => escape(point.split('/').next().unwrap_or_default()),
-            Self::Hash(shards) => {
-                let shard = crc32fast::hash(point.as_bytes()) % (*shards).max(1);
-                format!("{shard:04}")
+            Self::Hash(partitions) => {
+                let partition = crc32fast::hash(point.as_bytes()) % (*partitions).max(1);
+                format!("{partition:04}")
             }
         }
     }
@@ -98,9 +99,9 @@ pub struct StoreOptions {
     pub max_unsealed_bytes: usize,
     /// A journal segment is closed at this size.
     pub segment_bytes: u64,
-    /// The period of a shard of format 1. It has no effect on new data.
+    /// The period of an LMDB environment of format 1. It has no effect on new data.
     pub period: Duration,
-    /// Which points share a shard of format 1. It has no effect on new data.
+    /// Which points share an LMDB environment of format 1. It has no effect on new data.
     pub partition: PartitionBy,
     /// A block is sealed at this many payload bytes, or at up to 8 times as many during a burst of
     /// long samples.

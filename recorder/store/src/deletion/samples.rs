@@ -1,5 +1,5 @@
-//! Removes samples of a topic from wherever they are: offloaded volumes, sample files, and the
-//! shards of format 1.
+//! Removes samples of a topic from wherever they are: offloaded volumes, sample files, and the LMDB
+//! environments of format 1.
 //!
 //! A file that loses samples is replaced. Only the blocks that may lose some of theirs are decoded,
 //! and the others are copied or dropped as a whole.
@@ -17,7 +17,7 @@ use crate::samples::block::by_instance::is_by_instance;
 use crate::samples::block::decode;
 use crate::samples::block::encode::encode;
 use crate::samples::{SampleFile, Sealed, encode_searchable, select};
-use crate::v1::{BlockKey, ShardContent, content, path};
+use crate::v1::{BlockKey, V1EnvContent, content, path};
 
 /// The series of a topic, each with its description and collection point.
 type TopicSeries = HashMap<u32, (Arc<TopicMeta>, Arc<str>)>;
@@ -73,11 +73,11 @@ impl Shared {
             }
         }
 
-        for shard in path::list(&self.dir, self.period_ns, true)? {
-            let start = shard.period.saturating_mul(self.period_ns);
+        for v1_env in path::list(&self.dir, self.period_ns, true)? {
+            let start = v1_env.period.saturating_mul(self.period_ns);
             if selection.overlaps(start, start.saturating_add(self.period_ns - 1)) {
-                let dir = shard.dir(&self.dir, self.period_ns);
-                removed += self.remove_from_shard(&dir, &selection, last_seq)?;
+                let dir = v1_env.dir(&self.dir, self.period_ns);
+                removed += self.remove_from_v1_env(&dir, &selection, last_seq)?;
             }
         }
         Ok(removed)
@@ -107,16 +107,16 @@ impl Shared {
         Ok(removed)
     }
 
-    /// Rewrites the shard in `dir`. All samples up to the journal seq `sealed_seq` are in files or
-    /// shards.
-    fn remove_from_shard(
+    /// Rewrites the v1 environment in `dir`. All samples up to the journal seq `sealed_seq` are in
+    /// files or v1 environments.
+    fn remove_from_v1_env(
         &self,
         dir: &Path,
         selection: &SampleSelection<'_>,
         sealed_seq: u64,
     ) -> Result<u64, StoreError> {
-        let ShardContent { blocks, names } = content(dir)?;
-        let mut kept = ShardContent { names, ..ShardContent::default() };
+        let V1EnvContent { blocks, names } = content(dir)?;
+        let mut kept = V1EnvContent { names, ..V1EnvContent::default() };
         let mut removed = 0;
         for (key, (header, data)) in blocks {
             if !selection.series.contains_key(&key.series) {
@@ -125,7 +125,7 @@ impl Shared {
             }
             removed += u64::from(header.count);
             let rest =
-                self.without_selected(key.series, Sealed::of_shard(header, data), selection)?;
+                self.without_selected(key.series, Sealed::of_v1_env(header, data), selection)?;
             if let Some(Sealed { header, data, .. }) = rest {
                 removed -= u64::from(header.count);
                 let key = BlockKey { start: header.min_time, seq: header.first_seq, ..key };
@@ -134,8 +134,8 @@ impl Shared {
         }
 
         if removed > 0 {
-            // IMPORTANT: the index goes first, or recovery would replay the samples that the
-            // shard's watermark no longer covers.
+            // IMPORTANT: the index goes first, or recovery would replay the samples that the v1
+            // environment's watermark no longer covers.
             self.publish_listing(|listing| {
                 listing.last_sample_seq = listing.last_sample_seq.max(sealed_seq)
             })?;
@@ -173,8 +173,8 @@ impl Shared {
             return Ok(None);
         }
 
-        // A block is ordered by instance only if it was before: a shard of format 1 cannot hold
-        // such a block.
+        // A block is ordered by instance only if it was before: an LMDB environment of format 1
+        // cannot hold such a block.
         Ok(Some(if is_by_instance(data) {
             encode_searchable(&rest, plan.as_deref(), self.options.block_bytes)
         } else {

@@ -202,8 +202,8 @@ fn open_folder(dir: &Path, options: &StoreOptions, existed: bool) -> Result<Mani
 
     let mut manifest = if existed { Manifest::read(dir)? } else { create(dir, options)? };
     if manifest.format < FORMAT_VERSION {
-        // The shards of format 1 stay where they are. New data is in a format that older releases
-        // cannot read.
+        // The LMDB environments of format 1 stay where they are. New data is in a format that older
+        // releases cannot read.
         manifest.format = FORMAT_VERSION;
         manifest.write(&*options.files, dir)?;
     }

@@ -33,7 +33,7 @@ pub struct Shared {
     pub tier: TierAccess,
     /// The current value of [`StoreOptions::commit_interval`].
     pub commit_interval: Mutex<Duration>,
-    /// The time that one shard of format 1 spans.
+    /// The time that one LMDB environment of format 1 spans.
     pub period_ns: i64,
 
     // The write path. All condition variables wait on `state`.

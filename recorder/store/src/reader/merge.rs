@@ -2,7 +2,7 @@
 //!
 //! Data passes through three stages, each entered only when the stream reaches its first time:
 //!
-//! 1. A *source* is opened. It is a sample file, or a *period* of source time with the shards of
+//! 1. A *source* is opened. It is a sample file, or a *period* of source time with the folders of
 //!    format 1 and the samples that only the journal has.
 //! 2. Its *chunks*, which are blocks of one series, wait in a heap until they are decoded.
 //! 3. The next sample of each decoded chunk, its *head*, waits in another heap.
@@ -17,17 +17,17 @@ use tidewire_idl::Sample;
 use super::chunk::Chunk;
 use super::order::{Order, Position, Receptions};
 use super::range::{TimeRange, TimeSpan};
-use super::scan::{file_chunks, files_in, periods, shard_chunks, tail_chunks};
+use super::scan::{file_chunks, files_in, periods, tail_chunks, v1_env_chunks};
 use super::snapshot::Snapshot;
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::samples::SampleSource;
-use crate::v1::ShardKey;
+use crate::v1::V1EnvKey;
 
 /// Samples in time order: see [`crate::StoreReader::merged`].
 ///
 /// A block is decoded, and a file or period opened, when the stream reaches its first time. After
-/// an error the stream continues without the block, file or shard that it names.
+/// an error the stream continues without the block, file or v1 environment that it names.
 #[derive(Debug)]
 pub struct Merged {
     snapshot: Arc<Snapshot>,
@@ -40,8 +40,8 @@ pub struct Merged {
     wanted: TimeRange,
     /// The range of source times to read. In reception order it is unbounded.
     source_range: TimeRange,
-    /// The periods that are not open yet, each with its shards.
-    periods: VecDeque<(i64, Vec<ShardKey>)>,
+    /// The periods that are not open yet, each with its v1 environments.
+    periods: VecDeque<(i64, Vec<V1EnvKey>)>,
     /// The files that are not open yet, each after its first time, by which they ascend.
     files: VecDeque<(i64, SampleSource)>,
     /// The chunks that are not decoded yet, the earliest on top.
@@ -238,10 +238,10 @@ impl Merged {
     }
 
     fn open_next_period(&mut self) -> Vec<Chunk> {
-        let Some((period, shards)) = self.periods.pop_front() else { return Vec::new() };
+        let Some((period, v1_envs)) = self.periods.pop_front() else { return Vec::new() };
         let mut chunks = tail_chunks(&self.snapshot, &self.series, self.source_range, Some(period));
-        for shard in shards {
-            match shard_chunks(&self.snapshot, &shard, &self.series, self.source_range) {
+        for v1_env in v1_envs {
+            match v1_env_chunks(&self.snapshot, &v1_env, &self.series, self.source_range) {
                 Ok(sealed) => chunks.extend(sealed),
                 Err(error) => self.errors.push_back(error),
             }

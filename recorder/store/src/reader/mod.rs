@@ -216,14 +216,14 @@ impl StoreReader {
             return Err(volume.error());
         }
 
-        // Each SQL statement calls this for every topic, and usually no shard of format 1 is
-        // damaged.
-        if self.snapshot.shards.values().all(|shard| shard.damage.is_none()) {
+        // Each SQL statement calls this for every topic, and usually no LMDB environment of
+        // format 1 is damaged.
+        if self.snapshot.v1_envs.values().all(|v1_env| v1_env.damage.is_none()) {
             return Ok(());
         }
         let series = self.snapshot.series_of(topic, None);
-        let mut shards = scan::shards_in(&self.snapshot, &series, TimeRange::ALL);
-        shards.try_for_each(|shard| self.snapshot.require_intact(&shard))
+        let mut v1_envs = scan::v1_envs_in(&self.snapshot, &series, TimeRange::ALL);
+        v1_envs.try_for_each(|v1_env| self.snapshot.require_intact(&v1_env))
     }
 
     /// The samples of a topic as chunks, one for each block, in time order inside each chunk. The

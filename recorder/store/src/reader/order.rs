@@ -10,7 +10,7 @@ use tidewire_idl::{Guid, SampleInfo};
 
 use super::chunk::Chunk;
 use super::range::{TimeRange, TimeSpan};
-use super::scan::{file_chunks, files_in, periods, shard_chunks, tail_chunks};
+use super::scan::{file_chunks, files_in, periods, tail_chunks, v1_env_chunks};
 use super::snapshot::Snapshot;
 use crate::samples::SampleSource;
 
@@ -90,8 +90,8 @@ impl Receptions {
             }
         }
         receptions.add(&tail_chunks(snapshot, &series, range, None));
-        for shard in periods(snapshot, &series, range).values().flatten() {
-            receptions.add(&shard_chunks(snapshot, shard, &series, range).unwrap_or_default());
+        for v1_env in periods(snapshot, &series, range).values().flatten() {
+            receptions.add(&v1_env_chunks(snapshot, v1_env, &series, range).unwrap_or_default());
         }
         receptions
     }

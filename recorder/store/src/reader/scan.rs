@@ -1,9 +1,9 @@
 //! Finds the chunks that have samples of some series in a time range, without reading any block.
 //!
 //! A *series* is the samples of one topic from one collection point. They may be in three places:
-//! the *shards* of format 1, which each cover one *period* of source time, the sample files, and
-//! the *tail* of the journal. [`Chunks`] visits those in turn, and the merge in time order uses the
-//! same functions.
+//! the LMDB environments of format 1, which each cover one *period* of source time, the sample
+//! files, and the *tail* of the journal. [`Chunks`] visits those in turn, and the merge in time
+//! order uses the same functions.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::snapshot::{Snapshot, TailSample};
 use crate::base::StoreError;
 use crate::samples::{BlockHeader, Encoding, SampleFile, SampleSource};
 use crate::v1::key::INDEX;
-use crate::v1::{BlockKey, ShardKey};
+use crate::v1::{BlockKey, V1EnvKey};
 
 /// Which samples to read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,8 +43,8 @@ pub struct Chunks {
     snapshot: Arc<Snapshot>,
     series: Vec<u32>,
     range: TimeRange,
-    /// The shards and the files that are still to be visited.
-    shards: VecDeque<ShardKey>,
+    /// The v1 environments and the files that are still to be visited.
+    v1_envs: VecDeque<V1EnvKey>,
     files: VecDeque<Result<SampleSource, StoreError>>,
     /// The remaining chunks of the place that was visited last.
     ready: VecDeque<Chunk>,
@@ -55,15 +55,15 @@ impl Chunks {
     pub(super) fn new(snapshot: Arc<Snapshot>, scan: &Scan) -> Self {
         let series = snapshot.series_of(&scan.topic, scan.points.as_deref());
         let range = TimeRange::new(scan.start, scan.end);
-        let shards = shards_in(&snapshot, &series, range).collect();
+        let v1_envs = v1_envs_in(&snapshot, &series, range).collect();
         let files = files_in(&snapshot, &series, range).into();
-        Self { snapshot, series, range, shards, files, ready: VecDeque::new(), tail_done: false }
+        Self { snapshot, series, range, v1_envs, files, ready: VecDeque::new(), tail_done: false }
     }
 
-    /// The chunks of the next shard or file, or finally of the tail.
+    /// The chunks of the next v1 environment or file, or finally of the tail.
     fn visit_next(&mut self) -> Option<Result<Vec<Chunk>, StoreError>> {
-        if let Some(shard) = self.shards.pop_front() {
-            return Some(shard_chunks(&self.snapshot, &shard, &self.series, self.range));
+        if let Some(v1_env) = self.v1_envs.pop_front() {
+            return Some(v1_env_chunks(&self.snapshot, &v1_env, &self.series, self.range));
         }
         if let Some(file) = self.files.pop_front() {
             let file = file.and_then(|file| file.open());
@@ -95,32 +95,32 @@ impl Iterator for Chunks {
     }
 }
 
-/// The shards that may have samples of these series in this range. An unreadable one may have any
-/// of its collection points.
-pub fn shards_in<'a>(
+/// The v1 environments that may have samples of these series in this range. An unreadable one may
+/// have any of its collection points.
+pub fn v1_envs_in<'a>(
     snapshot: &'a Snapshot,
     series: &'a [u32],
     range: TimeRange,
-) -> impl Iterator<Item = ShardKey> + 'a {
-    let shards = snapshot.shards.iter().filter(move |(key, state)| {
+) -> impl Iterator<Item = V1EnvKey> + 'a {
+    let v1_envs = snapshot.v1_envs.iter().filter(move |(key, state)| {
         let holds = |&series: &u32| match state.damage {
-            Some(_) => snapshot.is_shard_of(key, series),
+            Some(_) => snapshot.is_v1_env_of(key, series),
             None => state.marks.contains_key(&series),
         };
         range.overlaps_period(key.period, snapshot.period_ns) && series.iter().any(holds)
     });
-    shards.map(|(key, _)| key.clone())
+    v1_envs.map(|(key, _)| key.clone())
 }
 
-/// The chunks of some series in one shard that overlap a range.
-pub fn shard_chunks(
+/// The chunks of some series in one v1 environment that overlap a range.
+pub fn v1_env_chunks(
     snapshot: &Arc<Snapshot>,
-    shard: &ShardKey,
+    v1_env: &V1EnvKey,
     series: &[u32],
     range: TimeRange,
 ) -> Result<Vec<Chunk>, StoreError> {
-    let Some(state) = snapshot.shards.get(shard) else { return Ok(Vec::new()) };
-    snapshot.read_shard(shard, |view| {
+    let Some(state) = snapshot.v1_envs.get(v1_env) else { return Ok(Vec::new()) };
+    snapshot.read_v1_env(v1_env, |view| {
         let mut chunks = Vec::new();
         for &series in series {
             let Some(mark) = state.marks.get(&series) else { continue };
@@ -141,9 +141,9 @@ pub fn shard_chunks(
 
                 // A block beyond the watermark was written after the snapshot.
                 if header.last_seq <= mark.seq && range.overlaps(header.min_time, header.max_time) {
-                    let source = ChunkSource::Shard {
+                    let source = ChunkSource::V1Env {
                         snapshot: snapshot.clone(),
-                        shard: shard.clone(),
+                        v1_env: v1_env.clone(),
                         key,
                         header: header.into(),
                     };
@@ -251,15 +251,16 @@ fn tail_header(samples: &[TailSample]) -> BlockHeader {
     }
 }
 
-/// The periods in which the shards or the tail have samples of some series, each with those shards.
+/// The periods in which the v1 environments or the tail have samples of some series, each with
+/// those v1 environments.
 pub fn periods(
     snapshot: &Snapshot,
     series: &[u32],
     range: TimeRange,
-) -> BTreeMap<i64, Vec<ShardKey>> {
-    let mut periods: BTreeMap<i64, Vec<ShardKey>> = BTreeMap::new();
-    for shard in shards_in(snapshot, series, range) {
-        periods.entry(shard.period).or_default().push(shard);
+) -> BTreeMap<i64, Vec<V1EnvKey>> {
+    let mut periods: BTreeMap<i64, Vec<V1EnvKey>> = BTreeMap::new();
+    for v1_env in v1_envs_in(snapshot, series, range) {
+        periods.entry(v1_env.period).or_default().push(v1_env);
     }
     for key in snapshot.tail.keys() {
         if series.contains(&key.series) && range.overlaps_period(key.period, snapshot.period_ns) {

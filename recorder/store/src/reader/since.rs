@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::StoreReader;
 use super::range::TimeRange;
-use super::scan::{shard_chunks, shards_in};
+use super::scan::{v1_env_chunks, v1_envs_in};
 use super::snapshot::{Snapshot, TailSample};
 use crate::base::StoreError;
 use crate::index::Rollup;
@@ -30,7 +30,7 @@ impl StoreReader {
         let snapshot = &self.snapshot;
         let series = &snapshot.series_of(topic, None);
         let mut search = TimeSearch { snapshot, series, rollup, open_from, take };
-        search.in_shards()?;
+        search.in_v1_envs()?;
         search.in_files()?;
         search.in_tail();
         Ok(())
@@ -47,20 +47,20 @@ struct TimeSearch<'a> {
 }
 
 impl TimeSearch<'_> {
-    /// Searches the shards of format 1.
-    fn in_shards(&mut self) -> Result<(), StoreError> {
+    /// Searches the LMDB environments of format 1.
+    fn in_v1_envs(&mut self) -> Result<(), StoreError> {
         let from = match self.rollup.through {
             // The rollup is empty, so all samples are newer.
             0 => i64::MIN,
             // No sample is newer: the caller selects by time alone.
             u64::MAX => self.open_from,
-            // Nothing has been added to shards since files took their place.
+            // Nothing has been added to v1 environments since files took their place.
             _ => return Ok(()),
         };
 
         let range = TimeRange::new(None, Some(self.rollup.until));
-        for shard in shards_in(self.snapshot, self.series, range) {
-            for chunk in shard_chunks(self.snapshot, &shard, self.series, range)? {
+        for v1_env in v1_envs_in(self.snapshot, self.series, range) {
+            for chunk in v1_env_chunks(self.snapshot, &v1_env, self.series, range)? {
                 (self.take)(&skip_damage(chunk.times())?, from);
             }
         }

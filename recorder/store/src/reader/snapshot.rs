@@ -2,9 +2,9 @@
 //! (*seq*).
 //!
 //! A sample is in one of three places: a sample file, which may be local or in an offloaded
-//! *volume*; the *tail* of the journal, if no file has it yet; or a *shard*, the LMDB environment
-//! in which format 1 kept one *period* of source time. The snapshot also remembers what it could
-//! not read, so that no read skips anything silently.
+//! *volume*; the *tail* of the journal, if no file has it yet; or a *v1 environment*, the LMDB
+//! environment in which format 1 kept one *period* of source time. The snapshot also remembers what
+//! it could not read, so that no read skips anything silently.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -21,13 +21,13 @@ use crate::index::lmdb::read::{View, read};
 use crate::index::{Content, Entry, Stamp, TierAccess};
 use crate::rows::{Borrowed, TableState};
 use crate::samples::{Plan, RemoteSampleFile, SampleFile, SampleSource};
-use crate::v1::{ShardKey, Watermark, period_ns};
+use crate::v1::{V1EnvKey, Watermark, period_ns};
 
 /// A snapshot does not change while it is shared, so iterators keep theirs while the reader moves
 /// on.
 ///
-/// A block of a shard belongs to it if its last seq is at most the series' watermark here. Blocks
-/// never change and watermarks only grow, so no LMDB transaction has to stay open.
+/// A block of a v1 environment belongs to it if its last seq is at most the series' watermark here.
+/// Blocks never change and watermarks only grow, so no LMDB transaction has to stay open.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     pub dir: PathBuf,
@@ -49,10 +49,10 @@ pub struct Snapshot {
     /// The samples that only the journal has, in the order of their seqs.
     pub tail: BTreeMap<TailKey, Arc<Vec<TailSample>>>,
 
-    /// The length of a period, and which collection points share a shard.
+    /// The length of a period, and which collection points share a v1 environment.
     pub period_ns: i64,
     pub partition: PartitionBy,
-    pub shards: BTreeMap<ShardKey, Arc<ShardState>>,
+    pub v1_envs: BTreeMap<V1EnvKey, Arc<V1EnvState>>,
 
     pub tables: TableState,
     /// The columns and series of the tables.
@@ -83,7 +83,7 @@ impl Snapshot {
             tail: BTreeMap::new(),
             period_ns: period_ns(manifest),
             partition: manifest.partition,
-            shards: BTreeMap::new(),
+            v1_envs: BTreeMap::new(),
             tables: TableState { borrowed: Borrowed::of(dir, tier), ..TableState::default() },
             registry: Arc::default(),
             cache: Arc::new(Cache::shared()),
@@ -128,44 +128,45 @@ impl Snapshot {
         self.tail.range(first..=last).map(|(_, samples)| samples)
     }
 
-    /// The seq up to which the samples of a series and period are in files or in their shard.
+    /// The seq up to which the samples of a series and period are in files or in their v1
+    /// environment.
     pub fn last_flushed_seq(&self, TailKey { series, period }: TailKey) -> u64 {
-        if let Some(key) = self.shard_of(series, period)
-            && let Some(shard) = self.shards.get(&key)
-            && let Some(watermark) = shard.marks.get(&series)
+        if let Some(key) = self.v1_env_of(series, period)
+            && let Some(v1_env) = self.v1_envs.get(&key)
+            && let Some(watermark) = v1_env.marks.get(&series)
         {
             return watermark.seq.max(self.through_files);
         }
         self.through_files
     }
 
-    /// The shard that would have the samples of a series and period. It need not exist.
-    fn shard_of(&self, series: u32, period: i64) -> Option<ShardKey> {
+    /// The v1 environment that would have the samples of a series and period. It need not exist.
+    fn v1_env_of(&self, series: u32, period: i64) -> Option<V1EnvKey> {
         let point = &self.series.get(series as usize)?.point;
-        Some(ShardKey { period, partition: self.partition.name(point).into() })
+        Some(V1EnvKey { period, partition: self.partition.name(point).into() })
     }
 
-    /// Whether a shard may have samples of a series, judged by its name alone.
-    pub fn is_shard_of(&self, key: &ShardKey, series: u32) -> bool {
-        self.shard_of(series, key.period).as_ref() == Some(key)
+    /// Whether a v1 environment may have samples of a series, judged by its name alone.
+    pub fn is_v1_env_of(&self, key: &V1EnvKey, series: u32) -> bool {
+        self.v1_env_of(series, key.period).as_ref() == Some(key)
     }
 
-    pub fn shard_file(&self, key: &ShardKey) -> PathBuf {
+    pub fn v1_env_file(&self, key: &V1EnvKey) -> PathBuf {
         key.dir(&self.dir, self.period_ns).join(DATA)
     }
 
-    /// Fails if the refresh has found a shard damaged.
-    pub fn require_intact(&self, key: &ShardKey) -> Result<(), StoreError> {
-        match self.shards.get(key).and_then(|shard| shard.damage.as_ref()) {
-            Some(damage) => Err(damage.error(&self.shard_file(key))),
+    /// Fails if the refresh has found a v1 environment damaged.
+    pub fn require_intact(&self, key: &V1EnvKey) -> Result<(), StoreError> {
+        match self.v1_envs.get(key).and_then(|v1_env| v1_env.damage.as_ref()) {
+            Some(damage) => Err(damage.error(&self.v1_env_file(key))),
             None => Ok(()),
         }
     }
 
-    /// Runs `work` on the newest commit of a shard, which may be newer than the snapshot.
-    pub fn read_shard<R>(
+    /// Runs `work` on the newest commit of a v1 environment, which may be newer than the snapshot.
+    pub fn read_v1_env<R>(
         &self,
-        key: &ShardKey,
+        key: &V1EnvKey,
         work: impl Fn(&View<'_>) -> Result<R, StoreError>,
     ) -> Result<R, StoreError> {
         self.require_intact(key)?;
@@ -195,7 +196,7 @@ pub struct IndexVersion {
     pub rows_in_files: u64,
 }
 
-/// The tail is divided by period too, since each shard has its own watermark for a series.
+/// The tail is divided by period too, since each v1 environment has its own watermark for a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TailKey {
     pub series: u32,
@@ -210,15 +211,15 @@ pub struct TailSample {
 }
 
 #[derive(Debug)]
-pub struct ShardState {
-    /// The LMDB commit at which the shard was read.
+pub struct V1EnvState {
+    /// The LMDB commit at which the v1 environment was read.
     pub txn: u64,
-    /// The watermarks by series id. Each says up to which seq the shard has that series.
+    /// The watermarks by series id. Each says up to which seq the v1 environment has that series.
     pub marks: HashMap<u32, Watermark>,
     pub damage: Option<FileDamage>,
 }
 
-impl ShardState {
+impl V1EnvState {
     pub fn broken(offset: u64, what: String) -> Self {
         Self { txn: 0, marks: HashMap::new(), damage: Some(FileDamage { offset, what }) }
     }

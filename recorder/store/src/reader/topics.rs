@@ -1,7 +1,8 @@
 //! Summarises the topics of a snapshot without reading a block.
 //!
-//! The directory of each sample file and the watermarks of each shard of format 1 have totals per
-//! series. Only the samples in the journal's tail, which no file has yet, are counted one by one.
+//! The directory of each sample file and the watermarks of each LMDB environment of format 1 have
+//! totals per series. Only the samples in the journal's tail, which no file has yet, are counted
+//! one by one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +27,8 @@ pub struct TopicSummary {
     /// Smallest source time, ns since the Unix epoch; `None` without samples.
     pub first: Option<i64>,
     pub last: Option<i64>,
-    /// The collection points, sorted. They include those that an unreadable shard may have.
+    /// The collection points, sorted. They include those that an unreadable v1 environment may
+    /// have.
     pub points: Vec<String>,
 }
 
@@ -44,7 +46,7 @@ impl TopicSummary {
 /// One summary for each topic name, in the order of registration.
 pub fn summaries(snapshot: &Snapshot) -> Vec<TopicSummary> {
     let mut builder = SummaryBuilder::new(snapshot);
-    builder.add_shards();
+    builder.add_v1_envs();
     builder.add_files();
     builder.add_tail();
     builder.finish()
@@ -89,19 +91,19 @@ impl<'a> SummaryBuilder<'a> {
         Some(&mut self.summaries[position])
     }
 
-    fn add_shards(&mut self) {
-        for (key, shard) in &self.snapshot.shards {
-            if shard.damage.is_some() {
-                // The contents are unknown. List all points that the shard may have, so that a scan
-                // by point reports the damage.
+    fn add_v1_envs(&mut self) {
+        for (key, v1_env) in &self.snapshot.v1_envs {
+            if v1_env.damage.is_some() {
+                // The contents are unknown. List all points that the v1 environment may have, so
+                // that a scan by point reports the damage.
                 for series in 0..self.snapshot.series.len() as u32 {
-                    if self.snapshot.is_shard_of(key, series) {
+                    if self.snapshot.is_v1_env_of(key, series) {
                         self.add_series(series);
                     }
                 }
             }
 
-            for (&series, mark) in &shard.marks {
+            for (&series, mark) in &v1_env.marks {
                 let Some(summary) = self.add_series(series) else { continue };
                 summary.samples += mark.samples;
                 summary.alive += mark.alive;

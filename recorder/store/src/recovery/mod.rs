@@ -53,7 +53,7 @@ pub struct RecoveredJournal {
     pub last_seq: u64,
 }
 
-/// Recovers the recording in `dir`. `period_ns` locates its shards, if it began in format 1.
+/// Recovers the recording in `dir`. `period_ns` locates any LMDB environments of format 1.
 pub fn recover(
     dir: &Path,
     tier: TierAccess,
@@ -84,8 +84,8 @@ pub fn recover(
     }
     if rewrite_catalog {
         // The catalog may have lost series that samples still refer to.
-        let last_in_shards = last_series(dir, period_ns)?;
-        catalog.reserve(last_in_shards.max(last_journalled_series(&segments)));
+        let last_in_v1_envs = last_series(dir, period_ns)?;
+        catalog.reserve(last_in_v1_envs.max(last_journalled_series(&segments)));
     }
 
     let mut tables = flushed_tables(dir, tier, listing, volumes);

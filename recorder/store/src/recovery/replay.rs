@@ -18,7 +18,7 @@ use crate::journal::record::{Record, SampleHead};
 use crate::journal::segment::{self, HEADER, JOURNAL_MAGIC, SegmentFile, SegmentHeader, Walk};
 use crate::rows::TableState;
 use crate::samples::SampleBuffers;
-use crate::v1::{ShardKey, WatermarkCache, period_of};
+use crate::v1::{V1EnvKey, WatermarkCache, period_of};
 
 /// The remedy for a header or a record that cannot be used.
 const DAMAGED_JOURNAL: &str = "the records around it were recovered; the segment is kept as \
@@ -50,9 +50,9 @@ pub struct JournalReplay<'a> {
     pub catalog: &'a Catalog,
     pub listing: &'a Listing,
     pub registry: &'a Registry,
-    /// The time that a shard of format 1 covers.
+    /// The time that an LMDB environment of format 1 covers.
     pub period_ns: i64,
-    /// The seq up to which each series is in each such shard.
+    /// The seq up to which each series is in each such v1 environment.
     pub v1_watermarks: WatermarkCache<'a>,
     pub tables: &'a mut TableState,
     pub samples: &'a mut SampleBuffers,
@@ -150,7 +150,7 @@ impl JournalReplay<'_> {
         }
     }
 
-    /// Fails only if a shard of format 1 is unreadable.
+    /// Fails only if an LMDB environment of format 1 is unreadable.
     fn replay_sample(
         &mut self,
         path: &Path,
@@ -168,7 +168,7 @@ impl JournalReplay<'_> {
             return Ok(());
         };
 
-        if head.seq <= self.listing.last_sample_seq || self.is_in_v1_shard(head, &series.point)? {
+        if head.seq <= self.listing.last_sample_seq || self.is_in_v1_env(head, &series.point)? {
             self.report.skipped += 1;
         } else {
             let block_bytes = self.options.block_bytes;
@@ -178,12 +178,12 @@ impl JournalReplay<'_> {
         Ok(())
     }
 
-    fn is_in_v1_shard(&mut self, head: &SampleHead, point: &str) -> Result<bool, StoreError> {
-        let shard = ShardKey {
+    fn is_in_v1_env(&mut self, head: &SampleHead, point: &str) -> Result<bool, StoreError> {
+        let v1_env = V1EnvKey {
             period: period_of(head.source_time, self.period_ns),
             partition: self.options.partition.name(point).into(),
         };
-        Ok(head.seq <= self.v1_watermarks.get(shard, head.series)?)
+        Ok(head.seq <= self.v1_watermarks.get(v1_env, head.series)?)
     }
 
     fn report_damage(&mut self, path: &Path, offset: u64, what: impl Into<String>) {

@@ -90,7 +90,7 @@ impl Store {
 
     /// Creates a recording in a new folder with everything written so far, and maybe some
     /// concurrent writes. The data files are hard links, so the folder must be on the same file
-    /// system. Shards of format 1 are left out.
+    /// system. LMDB environments of format 1 are left out.
     pub fn copy_to(&self, dir: impl AsRef<Path>) -> Result<(), StoreError> {
         self.shared.copy_to(dir.as_ref())
     }

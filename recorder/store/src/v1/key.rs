@@ -1,13 +1,14 @@
-//! The keys and the watermarks in a *shard*, an LMDB environment in which format 1 kept samples.
+//! The keys and the watermarks in a *v1 environment*, an LMDB environment in which format 1 kept
+//! samples.
 //!
-//! A shard has one database with these entries, in the order in which LMDB keeps them:
+//! A v1 environment has one database with these entries, in the order in which LMDB keeps them:
 //!
 //! | key | value |
 //! |---|---|
 //! | `B` series start seq | a block's encoded bytes |
 //! | `I` series start seq | the block's header |
 //! | `S` series | topic id u32, topic name, NUL, point |
-//! | `W` series | the series' watermark in this shard |
+//! | `W` series | the series' watermark in this v1 environment |
 //!
 //! Numbers in keys are big-endian, so that bytes sort as numbers. `seq` is a sequence number of the
 //! journal.
@@ -31,7 +32,7 @@ const START_OFFSET: usize = 5;
 const SEQ_OFFSET: usize = 13;
 const BLOCK_KEY_BYTES: usize = 21;
 
-/// Identifies a block of samples in a shard.
+/// Identifies a block of samples in a v1 environment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlockKey {
     pub series: u32,
@@ -71,8 +72,8 @@ pub fn series_of(key: &[u8]) -> Option<u32> {
     Some(u32::from_be_bytes(array_at(id, 0)))
 }
 
-/// How far a series is in a shard, with its totals. It changes in the same transaction as the
-/// blocks.
+/// How far a series is in a v1 environment, with its totals. It changes in the same transaction as
+/// the blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Watermark {
     /// Every sample of the series and period with a journal seq up to this one is in a block.

@@ -1,5 +1,6 @@
-//! Finds the shards of format 1. A *shard* is an LMDB environment with the samples of one period
-//! and one partition of the collection points, in `shards/<start of the period>/<partition>/`.
+//! Finds the LMDB environments of format 1. A *v1 environment* is an LMDB environment with the
+//! samples of one period and one partition of the collection points, in
+//! `shards/<start of the period>/<partition>/`.
 //!
 //! The period comes first so that retention can drop a whole period by removing one folder.
 
@@ -12,16 +13,16 @@ use crate::index::lmdb::DATA;
 
 pub const V1_FOLDER: &str = "shards";
 
-/// Identifies a shard in a recording.
+/// Identifies a v1 environment in a recording.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct ShardKey {
+pub struct V1EnvKey {
     /// Source time divided by the period, rounded down.
     pub period: i64,
-    /// The name of the shard's folder.
+    /// The name of the v1 environment's folder.
     pub partition: Arc<str>,
 }
 
-impl ShardKey {
+impl V1EnvKey {
     pub fn dir(&self, recording: &Path, period_ns: i64) -> PathBuf {
         // The period of the earliest times starts before `i64::MIN` ns.
         let seconds = i128::from(self.period) * i128::from(period_ns) / 1_000_000_000;
@@ -33,31 +34,31 @@ pub fn period_of(source_time: i64, period_ns: i64) -> i64 {
     source_time.div_euclid(period_ns)
 }
 
-/// All shards of a recording in (period, partition) order.
+/// All v1 environments of a recording in (period, partition) order.
 ///
-/// If the recording has a journal, an empty shard is skipped: its writer is creating it, or crashed
-/// doing so. Otherwise its contents are lost, and it is listed.
+/// If the recording has a journal, an empty v1 environment is skipped: its writer is creating it,
+/// or crashed doing so. Otherwise its contents are lost, and it is listed.
 pub fn list(
     recording: &Path,
     period_ns: i64,
     has_journal: bool,
-) -> Result<Vec<ShardKey>, StoreError> {
+) -> Result<Vec<V1EnvKey>, StoreError> {
     let mut keys = Vec::new();
     for period_dir in folders(&recording.join(V1_FOLDER))? {
         let name = period_dir.file_name().and_then(|name| name.to_str());
         let Some(seconds) = name.and_then(parse_utc) else { continue };
         let period = (i128::from(seconds) * 1_000_000_000).div_euclid(period_ns.into()) as i64;
 
-        for shard in folders(&period_dir)? {
-            match fs::metadata(shard.join(DATA)) {
+        for v1_env in folders(&period_dir)? {
+            match fs::metadata(v1_env.join(DATA)) {
                 Ok(data) if has_journal && data.len() == 0 => continue,
-                // A shard that is just being made has a folder but no data yet.
+                // A v1 environment that is just being made has a folder but no data yet.
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => continue,
                 // Other errors are reported when it is read.
                 _ => {}
             }
-            if let Some(partition) = shard.file_name().and_then(|name| name.to_str()) {
-                keys.push(ShardKey { period, partition: partition.into() });
+            if let Some(partition) = v1_env.file_name().and_then(|name| name.to_str()) {
+                keys.push(V1EnvKey { period, partition: partition.into() });
             }
         }
     }
@@ -83,7 +84,7 @@ fn folders(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     Ok(folders)
 }
 
-/// The period of a shard of format 1, in ns.
+/// The period of an LMDB environment of format 1, in ns.
 pub fn period_ns(manifest: &Manifest) -> i64 {
     i64::try_from(manifest.period_s).unwrap_or(i64::MAX).saturating_mul(1_000_000_000)
 }
@@ -109,7 +110,7 @@ mod tests {
     fn folders_and_periods_match() {
         let hour = 3_600_000_000_000;
         for time in [i64::MIN, -1, 0, 1, 1_795_305_600_000_000_000, i64::MAX] {
-            let key = ShardKey { period: period_of(time, hour), partition: "p".into() };
+            let key = V1EnvKey { period: period_of(time, hour), partition: "p".into() };
             let dir = key.dir(Path::new("/r"), hour);
             let name = dir.parent().unwrap().file_name().unwrap().to_str().unwrap().to_owned();
             let seconds = i128::from(parse_utc(&name).unwrap());

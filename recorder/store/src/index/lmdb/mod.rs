@@ -1,4 +1,4 @@
-//! LMDB environments: the index, and the shards in which format 1 kept samples.
+//! LMDB environments: the index, and those in which format 1 kept samples.
 //!
 //! Only [`mod@write`] uses the LMDB library. [`read`] gets by with the parser in [`pages`], so a
 //! reader needs neither a memory map nor write access.

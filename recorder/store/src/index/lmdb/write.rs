@@ -1,4 +1,4 @@
-//! Writes an LMDB environment: the index, or the replacement for a shard of format 1.
+//! Writes an LMDB environment: the index, or the replacement for one of format 1.
 //!
 //! A replacement is built as a *scratch* environment in the recording's folder, and its data file
 //! is then renamed over the old one.

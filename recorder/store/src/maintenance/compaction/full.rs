@@ -77,12 +77,12 @@ pub fn compact_tiered(
     engine.shared.compact_all(&mut progress)?;
     let files_after = engine.shared.listed_file_count();
 
-    // The lock keeps writers out while the LMDB files are replaced: the index, and any shards of
-    // format 1.
+    // The lock keeps writers out while the LMDB files are replaced: the index, and any LMDB
+    // environments of format 1.
     let lock = engine.close_locked()?;
     let period_ns = period_ns(&manifest);
-    let shards = path::list(dir, period_ns, true)?.into_iter().map(|key| key.dir(dir, period_ns));
-    for environment in shards.chain([dir.join(INDEX)]) {
+    let v1_envs = path::list(dir, period_ns, true)?.into_iter().map(|key| key.dir(dir, period_ns));
+    for environment in v1_envs.chain([dir.join(INDEX)]) {
         if fs::metadata(environment.join(DATA)).is_ok_and(|meta| meta.len() > 0) {
             shrink(dir, &environment)?;
         }

@@ -1,7 +1,7 @@
 //! The step of a repair for the catalog, the log that names all topics and their series.
 //!
-//! What the catalog has lost is taken from the sample files and the shards of format 1, which also
-//! name the series that they have.
+//! What the catalog has lost is taken from the sample files and the LMDB environments of format 1,
+//! which also name the series that they have.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -42,7 +42,7 @@ impl Repair<'_> {
                 named.extend(file.directory.series.iter().cloned());
             }
         }
-        let last_shard_seq = self.add_series_of_shards(&mut named)?;
+        let last_v1_env_seq = self.add_series_of_v1_envs(&mut named)?;
         let lacked_series = self.catalog.adopt(&named);
         if lacked_series {
             let what = if has_file { catalog::LACKS } else { "it is missing" };
@@ -53,7 +53,8 @@ impl Repair<'_> {
             return Ok(());
         }
 
-        let last_stored_seq = listing.last_row_seq.max(listing.last_sample_seq).max(last_shard_seq);
+        let last_stored_seq =
+            listing.last_row_seq.max(listing.last_sample_seq).max(last_v1_env_seq);
         self.reserve_used_numbers(&named, last_stored_seq, segments);
         if self.quarantine(&path, damage)? {
             let image = self.catalog.image();
@@ -105,14 +106,15 @@ impl Repair<'_> {
         self.catalog.reserved = last_seq;
     }
 
-    /// Adds the series in the shards of format 1 to `named`, and returns the highest seq there.
-    fn add_series_of_shards(&self, named: &mut Vec<Named>) -> Result<u64, StoreError> {
+    /// Adds the series in the LMDB environments of format 1 to `named`, and returns the highest seq
+    /// there.
+    fn add_series_of_v1_envs(&self, named: &mut Vec<Named>) -> Result<u64, StoreError> {
         let mut last_seq = 0;
-        for shard in path::list(self.dir, self.period_ns, true)? {
-            let data = shard.dir(self.dir, self.period_ns).join(DATA);
+        for v1_env in path::list(self.dir, self.period_ns, true)? {
+            let data = v1_env.dir(self.dir, self.period_ns).join(DATA);
             let Ok(file) = PageFile::past_damage(&data) else { continue };
             let is_series = |key: &[u8]| key.first() == Some(&SERIES);
-            // A later step reports the damage of shards.
+            // A later step reports the damage of v1 environments.
             let _ = file.salvage(&is_series, &mut |key, value, _| {
                 if is_series(key) {
                     named.extend(decode_series(key, value));
@@ -127,7 +129,7 @@ impl Repair<'_> {
     }
 }
 
-/// Decodes a shard's record of a series: topic id u32, topic name, NUL, collection point.
+/// Decodes a v1 environment's record of a series: topic id u32, topic name, NUL, collection point.
 fn decode_series(key: &[u8], value: &[u8]) -> Option<Named> {
     let id = series_of(key)?;
     let topic = u32::from_le_bytes(array_at(value.get(..4)?, 0));

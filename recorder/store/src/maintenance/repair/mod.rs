@@ -1,9 +1,9 @@
 //! Repair: makes a damaged recording consistent again, with everything that is still readable.
 //!
-//! It works in order of dependency: manifest, journal, index, catalog, shards of format 1, data
-//! files. Each step first saves the damaged file in a quarantine folder ([`ASIDE`]), then records
-//! the loss there, and then replaces the file atomically. So a repair that is killed loses nothing,
-//! and the next one resumes it.
+//! It works in order of dependency: manifest, journal, index, catalog, LMDB environments of
+//! format 1, data files. Each step first saves the damaged file in a quarantine folder ([`ASIDE`]),
+//! then records the loss there, and then replaces the file atomically. So a repair that is killed
+//! loses nothing, and the next one resumes it.
 //!
 //! ```
 //! use tidewire_store::repair::{RepairOptions, repair};
@@ -30,8 +30,8 @@ mod index;
 mod journal;
 mod log;
 mod manifest;
-mod shards;
 mod types;
+mod v1_envs;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -149,7 +149,7 @@ struct Repair<'a> {
     dir: &'a Path,
     tier: TierAccess,
     types: &'a [TypeDescriptor],
-    /// The period of the shards of format 1.
+    /// The period of the LMDB environments of format 1.
     period_ns: i64,
     /// This is empty until [`Self::repair_catalog`] has run.
     catalog: Catalog,
@@ -172,7 +172,7 @@ impl Repair<'_> {
         self.check_journal(&segments)?;
         drop(segments);
 
-        self.repair_shards()?;
+        self.repair_v1_envs()?;
         self.repair_data_files(&mut index)?;
         index.close();
         Ok(())

@@ -79,11 +79,11 @@ impl Repair<'_> {
             }
         }
 
-        // Older samples may be in shards of format 1.
+        // Older samples may be in LMDB environments of format 1.
         for key in path::list(self.dir, self.period_ns, true)? {
             let Ok(content) = content(&key.dir(self.dir, self.period_ns)) else { continue };
             let blocks = content.blocks.into_iter().filter(|(key, _)| is_of_topic(key.series));
-            let blocks = blocks.map(|(_, (header, data))| Sealed::of_shard(header, data));
+            let blocks = blocks.map(|(_, (header, data))| Sealed::of_v1_env(header, data));
             let is_usable = |block: &Sealed| {
                 block.header.encoding == Encoding::Columnar
                     && crc32fast::hash(&block.data) == block.header.data_crc

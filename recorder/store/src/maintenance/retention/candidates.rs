@@ -15,7 +15,7 @@ use crate::index::lmdb::read::read;
 use crate::index::{Entry, FileKind, Rollup};
 use crate::rows::{Parts, RowFile};
 use crate::samples::SampleFile;
-use crate::v1::{ShardKey, path};
+use crate::v1::{V1EnvKey, path};
 
 /// Rewriting a file pays once some data has outstayed its max age by this fraction of it, and by a
 /// day.
@@ -36,7 +36,7 @@ pub struct ExpiryCandidate {
 
 pub enum ExpiryTarget {
     File(Entry),
-    /// The shards of one period of format 1.
+    /// The v1 environments of one period of format 1.
     Folder {
         path: PathBuf,
         topics: Vec<String>,
@@ -58,7 +58,7 @@ pub struct CandidateMemo {
     /// The numbers of files whose removal has failed. They are not trimmed by age again.
     pub damaged: HashSet<u64>,
     dates: KnownDates,
-    /// The topics in each period of format 1, whose shards get no new data.
+    /// The topics in each period of format 1, whose v1 environments get no new data.
     topics: HashMap<i64, Vec<String>>,
 }
 
@@ -128,8 +128,8 @@ impl Shared {
             candidates.push(ExpiryCandidate { target, min, max, dates, bytes, aging, is_rollup });
         }
 
-        let shards = path::list(&self.dir, self.period_ns, false)?;
-        for same_period in shards.chunk_by(|a, b| a.period == b.period) {
+        let v1_envs = path::list(&self.dir, self.period_ns, false)?;
+        for same_period in v1_envs.chunk_by(|a, b| a.period == b.period) {
             candidates.extend(self.period_candidate(same_period, retention, memo));
         }
         Ok(candidates)
@@ -166,16 +166,16 @@ impl Shared {
         part.tables().iter().all(|stored| Rollup::is_one(&stored.table().name))
     }
 
-    /// The folder with the `shards` of one period of format 1. It is only ever removed as a whole.
+    /// The folder with the `v1_envs` of one period of format 1. It is only ever removed as a whole.
     fn period_candidate(
         &self,
-        shards: &[ShardKey],
+        v1_envs: &[V1EnvKey],
         retention: &Retention,
         memo: &mut CandidateMemo,
     ) -> Option<ExpiryCandidate> {
-        let period = shards[0].period;
-        let path = shards[0].dir(&self.dir, self.period_ns).parent()?.to_owned();
-        let topics = memo.topics.entry(period).or_insert_with(|| self.topics_in_shards(shards));
+        let period = v1_envs[0].period;
+        let path = v1_envs[0].dir(&self.dir, self.period_ns).parent()?.to_owned();
+        let topics = memo.topics.entry(period).or_insert_with(|| self.topics_in_v1_envs(v1_envs));
         let max_age = longest(topics.iter().map(|topic| retention.age(topic)));
         let min = period.saturating_mul(self.period_ns);
         let max = min.saturating_add(self.period_ns - 1);
@@ -190,11 +190,11 @@ impl Shared {
         })
     }
 
-    /// Unreadable shards are skipped.
-    fn topics_in_shards(&self, shards: &[ShardKey]) -> Vec<String> {
+    /// Unreadable v1 environments are skipped.
+    fn topics_in_v1_envs(&self, v1_envs: &[V1EnvKey]) -> Vec<String> {
         let mut topics = BTreeSet::new();
-        for shard in shards {
-            let dir = shard.dir(&self.dir, self.period_ns);
+        for v1_env in v1_envs {
+            let dir = v1_env.dir(&self.dir, self.period_ns);
             let watermarks = read(&dir, |view| view.marks()).unwrap_or_default();
             let state = self.state.lock();
             topics.extend(watermarks.keys().map(|series| state.topics.name_of(*series)));

@@ -1,7 +1,8 @@
 //! Checks one block of samples: it has to decode, and to be what its header says.
 //!
-//! Verification and repair share these checks, for sample files and for shards of format 1. Each
-//! returns the number of samples. A columnar block needs the column [`Plan`] of its topic's type.
+//! Verification and repair share these checks, for sample files and for LMDB environments of
+//! format 1. Each returns the number of samples. A columnar block needs the column [`Plan`] of its
+//! topic's type.
 
 use tidewire_idl::InstanceState;
 
@@ -60,8 +61,8 @@ pub fn check_block_data(
     compare_with_header(header, &samples)
 }
 
-/// Checks a block of a shard, and the key under which it is stored.
-pub fn check_shard_block(
+/// Checks a block of a v1 environment, and the key under which it is stored.
+pub fn check_v1_env_block(
     key: &BlockKey,
     header: &BlockHeader,
     data: &[u8],

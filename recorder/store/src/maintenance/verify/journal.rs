@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::VerifyReport;
-use super::shard::SealedSeqs;
+use super::v1_env::SealedSeqs;
 use crate::base::{JOURNAL, LIVE_COPY, Manifest, Problem, StoreError, UNLISTED};
 use crate::catalog::Catalog;
 use crate::index::Listing;
@@ -16,7 +16,7 @@ use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER, JOURNAL_MAGIC, SegmentHeader};
 use crate::lock::WriterLock;
 use crate::recovery::coverage;
-use crate::v1::{ShardKey, period_ns, period_of};
+use crate::v1::{V1EnvKey, period_ns, period_of};
 
 // The offsets of two fields in a segment's header, at which problems are reported.
 pub const FIRST_SEQ_OFFSET: u64 = 16;
@@ -67,7 +67,8 @@ pub fn verify_continuity(
         report.problems.push(Problem::new(&path, 0, UNLISTED, LIVE_COPY));
     }
 
-    // The index does not know which seqs are in shards of format 1, so with those a gap is normal.
+    // The index does not know which seqs are in LMDB environments of format 1, so with those a gap
+    // is normal.
     if let Some(follows) = coverage::gap(listing, &contents)
         && report.shards == 0
     {
@@ -82,12 +83,12 @@ pub fn verify_continuity(
 }
 
 /// Checks every record, and counts the samples that only the journal has: those after both
-/// `sealed_seq`, up to which sample files have all, and their entry in `shard_seqs`.
+/// `sealed_seq`, up to which sample files have all, and their entry in `v1_env_seqs`.
 pub fn verify_segments(
     segments: &[Segment],
     manifest: &Manifest,
     catalog: Option<&Catalog>,
-    shard_seqs: &SealedSeqs,
+    v1_env_seqs: &SealedSeqs,
     sealed_seq: u64,
     report: &mut VerifyReport,
 ) {
@@ -112,9 +113,9 @@ pub fn verify_segments(
                 return;
             };
             let partition = manifest.partition.name(&series.point).into();
-            let key = ShardKey { period: period_of(head.source_time, period_ns), partition };
-            let shard_seq = shard_seqs.get(&(key, head.series)).copied().unwrap_or(0);
-            only_in_journal += u64::from(head.seq > shard_seq.max(sealed_seq));
+            let key = V1EnvKey { period: period_of(head.source_time, period_ns), partition };
+            let v1_env_seq = v1_env_seqs.get(&(key, head.series)).copied().unwrap_or(0);
+            only_in_journal += u64::from(head.seq > v1_env_seq.max(sealed_seq));
         };
         let walk = segment::walk(&segment.bytes, HEADER, seq_before, next_follows, count_sample);
         last_seq = walk.last_seq;

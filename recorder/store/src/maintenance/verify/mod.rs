@@ -19,7 +19,7 @@ pub(crate) mod files;
 pub(crate) mod journal;
 mod metadata;
 pub(crate) mod scrub;
-pub(crate) mod shard;
+pub(crate) mod v1_env;
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -44,7 +44,7 @@ pub struct VerifyReport {
     pub rows: u64,
     /// Sample files and row files.
     pub files: u64,
-    /// Shards of format 1.
+    /// LMDB environments of format 1.
     pub shards: u64,
     /// Files of the journal.
     pub segments: u64,
@@ -73,8 +73,8 @@ pub struct Progress {
 }
 
 /// Verifies a whole recording, also beside a writer: the metadata files, the catalog, the checksums
-/// and continuity of the journal, every block of every data file, and the shards of format 1. It
-/// uses plain reads, so no damage can crash the process.
+/// and continuity of the journal, every block of every data file, and the LMDB environments of
+/// format 1. It uses plain reads, so no damage can crash the process.
 ///
 /// # Errors
 /// Only if the manifest is missing or of a newer version. All else is a [`Problem`] in the report.
@@ -100,10 +100,10 @@ pub fn verify(
     let catalog = read_catalog(dir, &mut report);
     let catalog = catalog.as_ref();
 
-    let mut shard_seqs = shard::SealedSeqs::new();
+    let mut v1_env_seqs = v1_env::SealedSeqs::new();
     for key in path::list(dir, period_ns, !segments.is_empty())? {
-        let shard = key.dir(dir, period_ns);
-        let bytes = shard::verify_shard(&shard, &key, catalog, &mut shard_seqs, &mut report);
+        let v1_env = key.dir(dir, period_ns);
+        let bytes = v1_env::verify_v1_env(&v1_env, &key, catalog, &mut v1_env_seqs, &mut report);
         advance(bytes);
     }
     let listing = verify_data_files(dir, catalog, &mut report, &mut advance)?;
@@ -115,7 +115,7 @@ pub fn verify(
         &segments,
         &manifest,
         catalog,
-        &shard_seqs,
+        &v1_env_seqs,
         listing.last_sample_seq,
         &mut report,
     );
@@ -192,13 +192,13 @@ pub(crate) fn verify_logs_and_metadata(dir: &Path) -> Result<Vec<Problem>, Store
     let sealed = files::read_listing(dir, &mut report)?.last_sample_seq;
     metadata::verify(dir, &mut report.problems);
 
-    // The shards matter only for the counts, which are not returned.
-    let shard_seqs = shard::SealedSeqs::new();
+    // The v1 environments matter only for the counts, which are not returned.
+    let v1_env_seqs = v1_env::SealedSeqs::new();
     journal::verify_segments(
         &segments,
         &manifest,
         catalog.as_ref(),
-        &shard_seqs,
+        &v1_env_seqs,
         sealed,
         &mut report,
     );

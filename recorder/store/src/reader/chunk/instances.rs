@@ -88,7 +88,7 @@ impl Chunk {
     pub fn is_by_instance(&self) -> bool {
         match &self.source {
             ChunkSource::File { file, block, .. } => file.directory.blocks[*block].is_by_instance,
-            ChunkSource::Shard { .. } | ChunkSource::Tail { .. } => false,
+            ChunkSource::V1Env { .. } | ChunkSource::Tail { .. } => false,
         }
     }
 

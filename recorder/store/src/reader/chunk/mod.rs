@@ -1,8 +1,8 @@
 //! A chunk is what a scan yields: some samples of one series, which are read and decoded on demand.
 //!
-//! It hides where they are: in a *block* of a sample file, in a block of a *shard* of format 1, or
-//! in the *tail* of the journal, which no file has yet. This file decodes whole samples. [`leaves`]
-//! reads single fields, and [`instances`] the samples of single keys.
+//! It hides where they are: in a *block* of a sample file, in a block of an LMDB environment of
+//! format 1, or in the *tail* of the journal, which no file has yet. This file decodes whole
+//! samples. [`leaves`] reads single fields, and [`instances`] the samples of single keys.
 
 mod cache;
 mod instances;
@@ -20,7 +20,7 @@ use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::samples::block::{decode, pick};
 use crate::samples::{BlockHeader, Encoding, Plan, SampleFile, Stats};
-use crate::v1::{BLOCK, BlockKey, ShardKey};
+use crate::v1::{BLOCK, BlockKey, V1EnvKey};
 
 pub use instances::{InstanceReader, PageLeaves};
 
@@ -37,9 +37,9 @@ pub struct Chunk {
 /// Where the samples of a chunk are.
 #[derive(Clone, Debug)]
 pub(super) enum ChunkSource {
-    Shard {
+    V1Env {
         snapshot: Arc<Snapshot>,
-        shard: ShardKey,
+        v1_env: V1EnvKey,
         key: BlockKey,
         header: Arc<BlockHeader>,
     },
@@ -84,7 +84,7 @@ impl Chunk {
     pub fn header(&self) -> &BlockHeader {
         match &self.source {
             ChunkSource::File { file, block, .. } => &file.directory.blocks[*block].header,
-            ChunkSource::Shard { header, .. } | ChunkSource::Tail { header, .. } => header,
+            ChunkSource::V1Env { header, .. } | ChunkSource::Tail { header, .. } => header,
         }
     }
 
@@ -189,7 +189,7 @@ impl Chunk {
     /// How the block's payloads map to columns. There is no plan for the tail, nor for every type.
     fn plan(&self) -> Option<&Plan> {
         let topic = match &self.source {
-            ChunkSource::Shard { snapshot, key, .. } => snapshot.topic_of(key.series)?,
+            ChunkSource::V1Env { snapshot, key, .. } => snapshot.topic_of(key.series)?,
             ChunkSource::File { snapshot, file, block } => {
                 snapshot.topic_of(file.directory.blocks[*block].series)?
             }
@@ -201,8 +201,8 @@ impl Chunk {
     /// Reads and decodes the block. Callers handle the journal's tail themselves.
     fn read<R>(&self, decode: impl Fn(&[u8]) -> Result<R, DecodeError>) -> Result<R, StoreError> {
         match &self.source {
-            ChunkSource::Shard { snapshot, shard, key, .. } => {
-                read_from_shard(snapshot, shard, key, decode)
+            ChunkSource::V1Env { snapshot, v1_env, key, .. } => {
+                read_from_v1_env(snapshot, v1_env, key, decode)
             }
             ChunkSource::File { snapshot, file, block } => {
                 let missing = match file.read(*block, |_, data| decode(data)) {
@@ -218,17 +218,17 @@ impl Chunk {
     }
 }
 
-fn read_from_shard<R>(
+fn read_from_v1_env<R>(
     snapshot: &Snapshot,
-    shard: &ShardKey,
+    v1_env: &V1EnvKey,
     key: &BlockKey,
     decode: impl FnOnce(&[u8]) -> Result<R, DecodeError>,
 ) -> Result<R, StoreError> {
     let damaged = |what: &str| {
         let what = format!("block of series {} at {} ns: {what}", key.series, key.start);
-        StoreError::damaged(&snapshot.shard_file(shard), 0, what)
+        StoreError::damaged(&snapshot.v1_env_file(v1_env), 0, what)
     };
-    let Some(data) = snapshot.read_shard(shard, |view| view.get(&key.bytes(BLOCK)))? else {
+    let Some(data) = snapshot.read_v1_env(v1_env, |view| view.get(&key.bytes(BLOCK)))? else {
         return Err(damaged("it has an index entry but no data"));
     };
     decode(&data).map_err(damaged)

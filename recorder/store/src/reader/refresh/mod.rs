@@ -1,7 +1,7 @@
 //! Refreshes a snapshot, in an order that makes it consistent beside a writer.
 //!
 //! 1. Open every journal segment: an open file keeps its bytes when the writer removes it.
-//! 2. Read the index, and the watermarks of every shard of format 1 that has a new commit.
+//! 2. Read the index, and the watermarks of every LMDB environment of format 1 that has changed.
 //! 3. List the journal again and open what is new. If a segment of step 1 is gone, start over:
 //!    segments are removed oldest first, so another may have come and gone unseen by step 2.
 //! 4. Read the journal from where the last refresh stopped.
@@ -14,8 +14,8 @@ mod index;
 mod journal;
 mod problems;
 mod remote;
-mod shards;
 mod tail;
+mod v1_envs;
 
 use std::os::unix::fs::MetadataExt;
 use std::{fs, io};
@@ -27,7 +27,7 @@ use crate::index::Rollup;
 use index::read_index;
 use journal::{JournalFollower, JournalRecords};
 use problems::log_once;
-use shards::read_shards;
+use v1_envs::read_v1_envs;
 
 /// A refresh starts over at most this often, which is more than a writer with the smallest sensible
 /// segments can cause.
@@ -76,9 +76,9 @@ impl Refresher {
         tail::add_samples(snapshot, samples, problems);
         tail::update_rows(snapshot, batches, rows_in_files, problems);
 
-        let watermarks = snapshot.shards.values().flat_map(|shard| shard.marks.values());
-        let samples_in_shards = watermarks.map(|mark| mark.seq).max().unwrap_or(0);
-        let last_flushed = samples_in_shards.max(snapshot.through_files).max(rows_in_files);
+        let watermarks = snapshot.v1_envs.values().flat_map(|v1_env| v1_env.marks.values());
+        let samples_in_v1_envs = watermarks.map(|mark| mark.seq).max().unwrap_or(0);
+        let last_flushed = samples_in_v1_envs.max(snapshot.through_files).max(rows_in_files);
         snapshot.through = snapshot.through.max(self.journal.last_seq()).max(last_flushed);
         Ok(())
     }
@@ -93,7 +93,7 @@ impl Refresher {
             self.journal.open_segments(snapshot)?;
             let before = self.journal.inodes();
 
-            read_shards(snapshot, !before.is_empty(), problems)?;
+            read_v1_envs(snapshot, !before.is_empty(), problems)?;
             let rows_in_files = read_index(snapshot, problems)?;
 
             self.journal.open_segments(snapshot)?;

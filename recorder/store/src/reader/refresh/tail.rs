@@ -43,7 +43,7 @@ pub fn add_samples(
     samples: Vec<JournalSample>,
     problems: &mut Vec<Problem>,
 ) {
-    // The lookup builds the name of a shard, so it is not repeated for each sample.
+    // The lookup builds the name of a v1 environment, so it is not repeated for each sample.
     let mut flushed_by_key: HashMap<TailKey, u64> = HashMap::new();
     for JournalSample { head, payload } in samples {
         let Some(series) = snapshot.series.get(head.series as usize) else {

@@ -127,10 +127,10 @@ impl Shared {
     pub(crate) fn checksum_scope(&self, now: i64) -> Result<Scope, StoreError> {
         let volumes = self.state.lock().tables.volumes.clone();
         let offloaded = volumes.away().map(|(volume, _)| volume.until);
-        // Shards of format 1 are not replicated.
-        let shards = path::list(&self.dir, self.period_ns, false)?;
+        // LMDB environments of format 1 are not replicated.
+        let v1_envs = path::list(&self.dir, self.period_ns, false)?;
         let unreplicated =
-            shards.iter().map(|shard| (shard.period + 1).saturating_mul(self.period_ns));
+            v1_envs.iter().map(|v1_env| (v1_env.period + 1).saturating_mul(self.period_ns));
         let start = offloaded.chain(unreplicated).max().unwrap_or(i64::MIN);
 
         let retention = self.retention();

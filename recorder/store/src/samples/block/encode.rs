@@ -30,8 +30,8 @@ pub struct Sealed {
 }
 
 impl Sealed {
-    /// A block from a shard of format 1, which has no flags.
-    pub fn of_shard(header: BlockHeader, data: Vec<u8>) -> Self {
+    /// A block from an LMDB environment of format 1, which has no flags.
+    pub fn of_v1_env(header: BlockHeader, data: Vec<u8>) -> Self {
         Self { header, data, is_deferred: false, lag: ReceptionLag::default() }
     }
 }

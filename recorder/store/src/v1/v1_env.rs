@@ -1,8 +1,9 @@
-//! Reads and rewrites a whole *shard*, an LMDB environment in which format 1 kept blocks of
-//! samples.
+//! Reads and rewrites a whole *v1 environment*, an LMDB environment in which format 1 kept blocks
+//! of samples.
 //!
-//! Repair and deletion load a shard into a [`ShardContent`], change that, and put it back. A shard's
-//! *watermarks* say up to which journal record it has the samples of each series.
+//! Repair and deletion load a v1 environment into a [`V1EnvContent`], change that, and put it back.
+//! A v1 environment's *watermarks* say up to which journal record it has the samples of each
+//! series.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
@@ -16,19 +17,19 @@ use crate::index::lmdb::write::{EnvWriter, scratch_dir};
 use crate::index::lmdb::{DATA, numbered_key};
 use crate::samples::BlockHeader;
 
-/// The contents of a shard.
+/// The contents of a v1 environment.
 #[derive(Default)]
-pub struct ShardContent {
+pub struct V1EnvContent {
     /// The header and the encoded data of each block.
     pub blocks: BTreeMap<BlockKey, (BlockHeader, Vec<u8>)>,
     /// The name record of each series.
     pub names: BTreeMap<u32, Vec<u8>>,
 }
 
-impl ShardContent {
-    /// Replaces the shard in a folder atomically, or removes the folder if there are no blocks. The
-    /// watermarks cover only the remaining blocks, so that recovery replays what the journal still
-    /// has of the others.
+impl V1EnvContent {
+    /// Replaces the v1 environment in a folder atomically, or removes the folder if there are no
+    /// blocks. The watermarks cover only the remaining blocks, so that recovery replays what the
+    /// journal still has of the others.
     pub fn put(&self, recording: &Path, dir: &Path) -> Result<(), StoreError> {
         if self.blocks.is_empty() {
             fs::remove_dir_all(dir).map_err(StoreError::io(dir, "remove"))?;
@@ -78,7 +79,7 @@ fn replace_with_scratch(recording: &Path, path: &Path) -> io::Result<()> {
 }
 
 impl View<'_> {
-    /// The watermarks of a shard, by series id.
+    /// The watermarks of a v1 environment, by series id.
     pub fn marks(&self) -> Result<HashMap<u32, Watermark>, StoreError> {
         let mut marks = HashMap::new();
         self.range(&[WATERMARK], &[WATERMARK + 1], |key, value| {
@@ -92,10 +93,10 @@ impl View<'_> {
     }
 }
 
-/// Reads an undamaged shard.
-pub fn content(dir: &Path) -> Result<ShardContent, StoreError> {
+/// Reads an undamaged v1 environment.
+pub fn content(dir: &Path) -> Result<V1EnvContent, StoreError> {
     read(dir, |view| {
-        let mut content = ShardContent::default();
+        let mut content = V1EnvContent::default();
         // In key order, the data of all blocks comes before their headers.
         let mut awaiting_header = HashMap::new();
         view.range(&[0], &[u8::MAX], |key, value| {

@@ -1,4 +1,4 @@
-//! Verifies a shard of format 1: an LMDB file with the samples of one period.
+//! Verifies a *v1 environment*: an LMDB file in which format 1 kept the samples of one period.
 //!
 //! Its pages are read without mapping them, so that damage cannot crash the process. A block's data
 //! and its header (its *index entry*) are separate entries. Each series also has a name, and a
@@ -8,26 +8,27 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
 use super::VerifyReport;
-use super::block::check_shard_block;
+use super::block::check_v1_env_block;
 use crate::base::Problem;
 use crate::catalog::Catalog;
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::{PageError, PageFile};
 use crate::samples::{BlockHeader, Plan};
 use crate::v1::key::INDEX;
-use crate::v1::{BLOCK, BlockKey, SERIES, ShardKey, WATERMARK, Watermark, series_of};
+use crate::v1::{BLOCK, BlockKey, SERIES, V1EnvKey, WATERMARK, Watermark, series_of};
 
-/// For each shard and series, the journal seq up to which the shard has the samples.
-pub type SealedSeqs = HashMap<(ShardKey, u32), u64>;
+/// For each v1 environment and series, the journal seq up to which the v1 environment has the
+/// samples.
+pub type SealedSeqs = HashMap<(V1EnvKey, u32), u64>;
 
 const RESTORE: &str = "the other blocks can still be read; restore the shard's folder from a copy";
 
 /// A live writer may recycle pages under the walk: then it is repeated on the newer commit.
 const MAX_ATTEMPTS: usize = 20;
 
-/// What one attempt to read a shard has found.
+/// What one attempt to read a v1 environment has found.
 #[derive(Default)]
-struct ShardScan {
+struct V1EnvScan {
     headers: BTreeMap<BlockKey, BlockHeader>,
     watermarks: BTreeMap<u32, Watermark>,
     names: BTreeMap<u32, Vec<u8>>,
@@ -36,10 +37,10 @@ struct ShardScan {
     problems: Vec<Problem>,
 }
 
-/// Verifies one shard and returns the bytes it read.
-pub fn verify_shard(
+/// Verifies one v1 environment and returns the bytes it read.
+pub fn verify_v1_env(
     dir: &Path,
-    key: &ShardKey,
+    key: &V1EnvKey,
     catalog: Option<&Catalog>,
     sealed_seqs: &mut SealedSeqs,
     report: &mut VerifyReport,
@@ -47,10 +48,10 @@ pub fn verify_shard(
     let path = dir.join(DATA);
     report.shards += 1;
 
-    let mut scan = ShardScan::default();
+    let mut scan = V1EnvScan::default();
     let mut previous_txn = None;
     for _ in 0..MAX_ATTEMPTS {
-        scan = ShardScan::default();
+        scan = V1EnvScan::default();
         let file = match PageFile::open(&path) {
             Ok(file) => file,
             Err(error) => {
@@ -86,7 +87,7 @@ fn page_problem(path: &Path, error: PageError) -> Problem {
     }
 }
 
-impl ShardScan {
+impl V1EnvScan {
     fn read(&mut self, path: &Path, file: &PageFile, catalog: Option<&Catalog>) {
         // Headers sort after the blocks that they describe, so they need a walk of their own.
         let walked = file.walk(&|key| !is_block(key), &mut |key, value, offset| {
@@ -125,7 +126,7 @@ impl ShardScan {
             };
 
             missing.remove(key);
-            match check_shard_block(key, header, value, plan_of(key.series)) {
+            match check_v1_env_block(key, header, value, plan_of(key.series)) {
                 Ok(samples) => {
                     self.blocks += 1;
                     self.samples += samples;

@@ -1,8 +1,9 @@
-//! The step of a repair for the shards of format 1. A damaged one is rewritten with every readable
-//! block.
+//! The step of a repair for the LMDB environments of format 1. A damaged one is rewritten with
+//! every readable block.
 //!
-//! Such a shard is an LMDB file with the samples of one period. A block's header and its data are
-//! separate entries. Each series also has a name, and a *watermark* with the totals of its blocks.
+//! Such a v1 environment is an LMDB file with the samples of one period. A block's header and its
+//! data are separate entries. Each series also has a name, and a *watermark* with the totals of its
+//! blocks.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,16 +16,16 @@ use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::{PageError, PageFile};
 use crate::maintenance::verify::VerifyReport;
 use crate::maintenance::verify::block::{BlockFault, check_block_data};
-use crate::maintenance::verify::shard::verify_shard;
+use crate::maintenance::verify::v1_env::verify_v1_env;
 use crate::samples::{BlockHeader, Encoding};
 use crate::v1::key::INDEX;
 use crate::v1::{
-    BLOCK, BlockKey, SERIES, ShardContent, ShardKey, WATERMARK, Watermark, path, series_of,
+    BLOCK, BlockKey, SERIES, V1EnvContent, V1EnvKey, WATERMARK, Watermark, path, series_of,
 };
 
-/// The readable entries of a shard.
+/// The readable entries of a v1 environment.
 #[derive(Default)]
-struct ShardEntries {
+struct V1EnvEntries {
     headers: BTreeMap<BlockKey, BlockHeader>,
     /// The data of each block, after its offset in the file.
     data: BTreeMap<BlockKey, (u64, Vec<u8>)>,
@@ -32,7 +33,7 @@ struct ShardEntries {
     watermarks: BTreeMap<u32, Watermark>,
 }
 
-impl ShardEntries {
+impl V1EnvEntries {
     /// Takes an entry, unless it is malformed.
     fn add(&mut self, key: &[u8], value: &[u8], offset: u64) {
         match (key.first(), BlockKey::read(key)) {
@@ -65,41 +66,41 @@ impl ShardEntries {
 }
 
 impl Repair<'_> {
-    pub fn repair_shards(&mut self) -> Result<(), StoreError> {
+    pub fn repair_v1_envs(&mut self) -> Result<(), StoreError> {
         for key in path::list(self.dir, self.period_ns, true)? {
             let dir = key.dir(self.dir, self.period_ns);
             let mut report = VerifyReport::default();
             let catalog = Some(&self.catalog);
-            let bytes = verify_shard(&dir, &key, catalog, &mut Default::default(), &mut report);
+            let bytes = verify_v1_env(&dir, &key, catalog, &mut Default::default(), &mut report);
             self.advance(bytes);
             if !report.is_clean() {
-                self.repair_shard(&dir, &key, &report)?;
+                self.repair_v1_env(&dir, &key, &report)?;
             }
         }
         Ok(())
     }
 
-    fn repair_shard(
+    fn repair_v1_env(
         &mut self,
         dir: &Path,
-        key: &ShardKey,
+        key: &V1EnvKey,
         report: &VerifyReport,
     ) -> Result<(), StoreError> {
         let path = dir.join(DATA);
         let (kept, mut damage) = match PageFile::past_damage(&path) {
-            Ok(file) => self.read_shard(&path, &file)?,
+            Ok(file) => self.read_v1_env(&path, &file)?,
             Err(PageError::Io(error)) => return Err(StoreError::io(&path, "read")(error)),
             Err(PageError::Bad(page)) => {
                 let first = key.period.saturating_mul(self.period_ns);
                 let last = first.saturating_add(self.period_ns - 1);
                 let lost =
                     Damage::new(&path, page.offset, page.what).uncounted().between(first, last);
-                (ShardContent::default(), vec![lost])
+                (V1EnvContent::default(), vec![lost])
             }
         };
 
         if damage.is_empty() {
-            // Rewriting the shard would not bring a lost type back.
+            // Rewriting the v1 environment would not bring a lost type back.
             let lacks_type = |problem: &Problem| problem.what.contains("its topic has no type");
             if report.problems.iter().all(lacks_type) {
                 return Ok(());
@@ -115,13 +116,13 @@ impl Repair<'_> {
         kept.put(self.dir, dir)
     }
 
-    /// Returns what can be kept of a shard, and what is lost.
-    fn read_shard(
+    /// Returns what can be kept of a v1 environment, and what is lost.
+    fn read_v1_env(
         &self,
         path: &Path,
         file: &PageFile,
-    ) -> Result<(ShardContent, Vec<Damage>), StoreError> {
-        let mut entries = ShardEntries::default();
+    ) -> Result<(V1EnvContent, Vec<Damage>), StoreError> {
+        let mut entries = V1EnvEntries::default();
         let salvaged =
             file.salvage(&|_| true, &mut |key, value, offset| entries.add(key, value, offset));
         let bad_pages = match salvaged {
@@ -137,7 +138,7 @@ impl Repair<'_> {
             damage.push(Damage { uncounted, ..Damage::new(path, page.offset, page.what) });
         }
 
-        let mut kept = ShardContent { names: entries.names, ..ShardContent::default() };
+        let mut kept = V1EnvContent { names: entries.names, ..V1EnvContent::default() };
         for (key, header) in entries.headers {
             if let Some(watermark) = entries.watermarks.get_mut(&key.series) {
                 watermark.samples = watermark.samples.saturating_sub(header.count.into());
