@@ -148,7 +148,7 @@ impl<'a> Download<'a> {
 
         let files = Arc::new(files);
         // The store refuses the copy if its data has changed meanwhile, and is then asked again.
-        while !store.restore_volume(volume.id, &files, store.changed())? {}
+        while !store.restore_volume(volume.id, &files, store.change_count())? {}
         remove(&dir.join("volumes"))
     }
 

@@ -245,8 +245,8 @@ impl Drop for Cluster {
         self.recorder.shard_state.standby.report_unsent();
 
         // From now on the store neither ships its flushed files nor waits for the leader's.
-        self.store.on_packed(None);
-        self.store.expect_packed(false);
+        self.store.on_flush(None);
+        self.store.expect_shipped_files(false);
 
         if let Some(runtime) = self.runtime.take() {
             let raft = self.recorder.raft.clone();

@@ -140,7 +140,7 @@ impl SeqIndex {
 /// Ships every file that this recorder writes while it is the leader.
 pub async fn ship(recorder: Arc<Recorder>, store: Arc<Store>) {
     let (queue, mut flushed) = mpsc::channel::<Packed>(MAX_QUEUED_FLUSHES);
-    store.on_packed(Some(Arc::new(move |packed| drop(queue.try_send(packed)))));
+    store.on_flush(Some(Arc::new(move |packed| drop(queue.try_send(packed)))));
     drop(store);
 
     while let Some(packed) = flushed.recv().await {
@@ -216,7 +216,8 @@ impl FileShipping {
         let Some((after, through)) = self.local_seqs(&shipment) else { return Ok(false) };
 
         let files = split_files(&shipment.files, body)?;
-        let is_accepted = block_in_place(|| store.take_packed(Some(after), through, files))?;
+        let is_accepted =
+            block_in_place(|| store.install_shipped_files(Some(after), through, files))?;
 
         let id = ShipmentId { maker: shipment.maker, number: shipment.number };
         *self.last_accepted.lock() = is_accepted.then_some(id);

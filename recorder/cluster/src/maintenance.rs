@@ -55,7 +55,7 @@ pub async fn run(recorder: Arc<Recorder>, store: Arc<Store>, log: RaftLog, keep_
 
         // A follower's store waits for the leader's files instead of flushing its own.
         let is_follower = metrics.current_leader.is_some_and(|leader| leader != recorder.node_id);
-        store.expect_packed(is_follower);
+        store.expect_shipped_files(is_follower);
         finish_repair(&recorder, &log, dir);
         yield_leadership(&recorder, &store).await;
         forget_committed_address_changes(&recorder, &metrics);

@@ -147,7 +147,7 @@ fn run(seed: u64) -> u64 {
         }
         let (at, join) = (rng.random_range(0..3), nodes.iter().map(address_of).collect::<Vec<_>>());
         let Node { store, cluster } = nodes.remove(at);
-        taken += store.taken_rows();
+        taken += store.shipped_rows();
         cluster.stop();
         let store = Arc::into_inner(store).unwrap();
         match rng.random_bool(0.5) {
@@ -157,7 +157,7 @@ fn run(seed: u64) -> u64 {
         }
         nodes.insert(at, Node::start(&path(at), &join));
     }
-    taken + nodes.iter().map(|node| node.store.taken_rows()).sum::<u64>()
+    taken + nodes.iter().map(|node| node.store.shipped_rows()).sum::<u64>()
 }
 
 #[test]

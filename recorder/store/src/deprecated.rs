@@ -9,8 +9,10 @@ use tidewire_table::Batch;
 use crate::base::StoreError;
 use crate::catalog::{Retention, TopicId};
 use crate::deletion::Deletion;
+use crate::maintenance::repair::Damage;
 use crate::replication::volumes::{Content, Item, Present, RemoteFiles};
 use crate::replication::{Change, ClusterServices, Replicator};
+use crate::rows::{OnPacked, ShippedFile};
 use crate::store::write_hook::WriteHook;
 use crate::store::{Feed, Store};
 
@@ -20,6 +22,9 @@ pub use crate::store::FeedEvent as News;
 #[doc(hidden)]
 #[deprecated(note = "use `WriteHook`")]
 pub use crate::store::write_hook::WriteHook as Gate;
+#[doc(hidden)]
+#[deprecated(note = "use `ReadRequest`")]
+pub use tidewire_table::ReadRequest as Want;
 
 #[doc(hidden)]
 #[deprecated(note = "use `tidewire_store::replication`")]
@@ -196,5 +201,48 @@ impl Store {
     #[deprecated(note = "use `set_retention`")]
     pub fn keep(&self, retention: Retention) {
         self.set_retention(retention)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `on_flush`")]
+    pub fn on_packed(&self, callback: Option<OnPacked>) {
+        self.on_flush(callback)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `expect_shipped_files`")]
+    pub fn expect_packed(&self, expected: bool) {
+        self.expect_shipped_files(expected)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `install_shipped_files`")]
+    pub fn take_packed(
+        &self,
+        after: Option<u64>,
+        through: u64,
+        files: Vec<ShippedFile>,
+    ) -> Result<bool, StoreError> {
+        self.install_shipped_files(after, through, files)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `shipped_rows`")]
+    pub fn taken_rows(&self) -> u64 {
+        self.shipped_rows()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `change_count`")]
+    pub fn changed(&self) -> u64 {
+        self.change_count()
+    }
+}
+
+impl Damage {
+    #[doc(hidden)]
+    #[deprecated(note = "use `is_lossless`")]
+    pub fn is_mended(&self) -> bool {
+        self.is_lossless()
     }
 }

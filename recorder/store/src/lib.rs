@@ -81,7 +81,7 @@ pub use store::{
 pub use tables::Tables;
 pub use tidewire_table::{
     Batch, Cells, DATABASE, Decimal, DecimalType, Field, Kind, Layer, LogicalType, POLICY, Piece,
-    Rows, Series, TableName, TableView, Value, Values, Want, arrival,
+    ReadRequest, Rows, Series, TableName, TableView, Value, Values, arrival,
 };
 
 /// Tables: snapshots, databases, retention and compaction.

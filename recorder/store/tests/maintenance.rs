@@ -165,7 +165,10 @@ fn a_recording_of_format_1_is_maintained_as_well() {
         assert_eq!(verify(&own, |_| {}).unwrap().problems, []);
         let now = readable(&own);
         assert!(now.0 >= could.0, "round {round}: {could:?} {now:?} {repaired:#?}");
-        assert!(now == before || repaired.damage.iter().any(|it| !it.is_mended()), "{repaired:#?}");
+        assert!(
+            now == before || repaired.damage.iter().any(|it| !it.is_lossless()),
+            "{repaired:#?}"
+        );
         lost += usize::from(now != before);
         Store::open(&own, fast()).unwrap().close().unwrap();
         assert_eq!(readable(&own), now);

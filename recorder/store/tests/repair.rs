@@ -73,7 +73,7 @@ fn one_flipped_bit_anywhere_costs_nothing() {
         // The manifest has no checksum, and LMDB's pages have none.
         let after = readable(&own);
         assert_eq!(after, before, "{} at {at}: {repaired:#?}", file.display());
-        lost += repaired.damage.iter().filter(|damage| !damage.is_mended()).count();
+        lost += repaired.damage.iter().filter(|damage| !damage.is_lossless()).count();
         fs::remove_dir_all(&own).unwrap();
     }
     assert!(seen > 15, "{seen}");
@@ -258,6 +258,6 @@ fn a_missing_manifest_is_rebuilt() {
     recording(dir.path());
     let segment = files(&dir.path().join("journal")).pop().unwrap();
     OpenOptions::new().append(true).open(segment).unwrap().write_all(&[9; 50]).unwrap();
-    assert!(whole(dir.path()).damage.iter().all(|damage| damage.is_mended()));
+    assert!(whole(dir.path()).damage.iter().all(|damage| damage.is_lossless()));
     assert_eq!(readable(dir.path()), before);
 }

@@ -251,7 +251,7 @@ fn everything_is_read_once_wherever_it_is() {
                 let taker = group.store(rng.random_range(0..3));
                 let away = taker.volumes().into_iter().find(|own| own.volume.away.is_some());
                 if let Some(id) = away.map(|own| own.volume.id) {
-                    let changed = taker.changed();
+                    let changed = taker.change_count();
                     let source = group
                         .source((0..3).find(|at| Arc::ptr_eq(&group.store(*at), &taker)).unwrap());
                     let mut remote_files = Err(String::new());

@@ -54,5 +54,9 @@ pub use run::{Run, Span, combine, combine_fields, combine_in_parts, combine_in_s
 pub use schema::{Column, Field, Schema};
 pub use series::Series;
 pub use tidewire_text::Decimal;
-pub use view::{Layer, Piece, TableView, Take, Want};
+pub use view::{Layer, Piece, ReadRequest, TableView, Take};
 pub use watch::Columns;
+
+#[doc(hidden)]
+#[deprecated(note = "use `ReadRequest`")]
+pub use view::ReadRequest as Want;

@@ -45,7 +45,7 @@ pub fn recall(store: &Store, progress: &mut dyn FnMut(&Moved)) -> Result<Moved, 
 fn restore(store: &Store, tiers: &Tiers, volume: u64) -> Result<RemoteFiles, TierError> {
     // The store refuses a copy if data has changed since the files were listed, as by a deletion.
     loop {
-        let change_count = store.changed();
+        let change_count = store.change_count();
         let files = tiers.files(volume)?;
         if store.restore_volume(volume, &files, change_count)? {
             return Ok(files);

@@ -59,7 +59,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let mut repaired = repaired.with_context(|| format!("cannot repair {}", dir.display()))?;
     repaired.left.extend(tier_problems(dir, &mut progress)?);
 
-    let is_whole = repaired.damage.iter().all(Damage::is_mended) && repaired.left.is_empty();
+    let is_whole = repaired.damage.iter().all(Damage::is_lossless) && repaired.left.is_empty();
     if json {
         output::json(&json!({
             "dir": dir,
@@ -77,7 +77,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 
 fn print_report(repaired: &Repaired, dir: &Path) {
     for damage in &repaired.damage {
-        let style = if damage.is_mended() { YELLOW } else { RED };
+        let style = if damage.is_lossless() { YELLOW } else { RED };
         output::say(&paint(style, &output::plain(&describe(damage))));
     }
     for problem in &repaired.left {

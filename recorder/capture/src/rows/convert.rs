@@ -264,7 +264,7 @@ mod tests {
     use std::sync::Arc;
 
     use tidewire_idl::{Encoding, SampleInfo};
-    use tidewire_store::Want;
+    use tidewire_store::ReadRequest;
     use tidewire_types::line::write_tags;
 
     fn sample(row: &RowRef<'_>, time: i64) -> (usize, Sample) {
@@ -310,7 +310,7 @@ mod tests {
             }
             ControlFlow::Continue(())
         };
-        view.read(&Want::new(&series, &fields), &mut take).unwrap();
+        view.read(&ReadRequest::new(&series, &fields), &mut take).unwrap();
         found
     }
 

@@ -15,7 +15,9 @@ use std::sync::Arc;
 use tidewire_store::replication::IdempotencyKey;
 use tidewire_store::replication::shards::GroupId;
 use tidewire_store::store::now_ns;
-use tidewire_store::{Batch, Kind, POLICY, Piece, Store, StoreError, TableName, Value, Want};
+use tidewire_store::{
+    Batch, Kind, POLICY, Piece, ReadRequest, Store, StoreError, TableName, Value,
+};
 
 use crate::command::MovedKey;
 use crate::shards::key_scope::KeyScope;
@@ -288,7 +290,7 @@ fn read_records(
         }
         ControlFlow::Continue(())
     };
-    view.read_past_damage(&Want::new(&series, &wanted), &mut collect, &mut |_| {});
+    view.read_past_damage(&ReadRequest::new(&series, &wanted), &mut collect, &mut |_| {});
 
     records.sort_by_key(|(_, record)| record.time);
     Ok(records)

@@ -220,7 +220,7 @@ fn fetch(
 
     // By this count the store notices a change of its rows during the copy, which the copy may
     // lack.
-    let change_count = store.changed();
+    let change_count = store.change_count();
     match recorder.peer_files(id) {
         Ok(files) => {
             check_space_for_tiered(store, &files)?;

@@ -5,7 +5,7 @@
 
 use std::ops::{ControlFlow, Range, RangeInclusive};
 
-use tidewire_table::{Piece, TableName, TableView, Want, arrival};
+use tidewire_table::{Piece, ReadRequest, TableName, TableView, arrival};
 
 use super::edit::{RowKey, TableEdit};
 use crate::base::StoreError;
@@ -138,8 +138,8 @@ pub fn each_row(
 ) -> Result<(), StoreError> {
     // The arrival numbers of an event table are read as one more field.
     let with_arrival: Vec<usize> = fields.iter().copied().chain(view.arrival()).collect();
-    let want = Want { times: times.clone(), ..Want::new(series, &with_arrival) };
-    let read = view.read(&want, &mut |series, piece| {
+    let request = ReadRequest { times: times.clone(), ..ReadRequest::new(series, &with_arrival) };
+    let read = view.read(&request, &mut |series, piece| {
         let arrivals = piece.cells.get(fields.len()).copied().flatten();
         for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
             visit(series, RowKey { time: *time, arrival: arrival(arrivals, row) }, piece, row);

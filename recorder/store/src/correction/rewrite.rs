@@ -7,7 +7,9 @@ use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
-use tidewire_table::{Batch, Cells, Column, Layer, Piece, Table, TableView, Want, arrival, part};
+use tidewire_table::{
+    Batch, Cells, Column, Layer, Piece, ReadRequest, Table, TableView, arrival, part,
+};
 
 use super::edit::{RowKey, TableEdit, tags};
 use crate::base::StoreError;
@@ -85,7 +87,7 @@ impl<'s> Replacement<'s> {
 
         let mut portion = Portion::new(view, edit);
         let mut written = Ok(());
-        let read = view.read(&Want::new(&series, &fields), &mut |series, piece| {
+        let read = view.read(&ReadRequest::new(&series, &fields), &mut |series, piece| {
             if written.is_err() {
                 return ControlFlow::Break(());
             }

@@ -2,7 +2,7 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use tidewire_table::{TableName, TableView, Want};
+use tidewire_table::{ReadRequest, TableName, TableView};
 
 use super::keys::SampleFilter;
 use super::predicate::{Deletion, Predicate};
@@ -48,10 +48,11 @@ pub(super) fn count_in_view(
     times: RangeInclusive<i64>,
 ) -> Result<u64, StoreError> {
     let mut count = 0;
-    let read = view.read(&Want { times, ..Want::new(series, &[]) }, &mut |_, piece| {
-        count += piece.rows.len() as u64;
-        ControlFlow::Continue(())
-    });
+    let read =
+        view.read(&ReadRequest { times, ..ReadRequest::new(series, &[]) }, &mut |_, piece| {
+            count += piece.rows.len() as u64;
+            ControlFlow::Continue(())
+        });
     read.map_err(table_error)?;
     Ok(count)
 }

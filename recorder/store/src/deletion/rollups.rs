@@ -9,7 +9,7 @@
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 
-use tidewire_table::{TableName, TableView, Value, Want};
+use tidewire_table::{ReadRequest, TableName, TableView, Value};
 
 use super::SelectedSource;
 use super::count::count_in_view;
@@ -125,9 +125,9 @@ fn sum_by_series(
     window: &RangeInclusive<i64>,
 ) -> Result<HashMap<u32, i64>, StoreError> {
     let fields = [field];
-    let want = Want { times: window.clone(), ..Want::new(series, &fields) };
+    let request = ReadRequest { times: window.clone(), ..ReadRequest::new(series, &fields) };
     let mut sums = HashMap::new();
-    let read = windows.read(&want, &mut |series, piece| {
+    let read = windows.read(&request, &mut |series, piece| {
         for row in piece.rows.clone() {
             if let Some(Value::Integer(count)) = piece.cells[0].and_then(|cells| cells.get(row)) {
                 *sums.entry(series).or_insert(0) += count;

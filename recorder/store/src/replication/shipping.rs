@@ -16,7 +16,7 @@ impl Shared {
     /// Installs files with the rows after the local journal seq `after` and up to `through`.
     /// Without `after`, they have all rows that are in no file here. Returns `false` if they do not
     /// match the memtable.
-    pub fn take_packed(
+    pub fn install_shipped_files(
         &self,
         after: Option<u64>,
         through: u64,

@@ -12,7 +12,7 @@
 //! let open = |name| Store::open(dir.path().join(name), StoreOptions::default());
 //! let (one, other) = (open("one")?, open("other")?);
 //! let (sender, receiver) = mpsc::channel();
-//! one.on_packed(Some(Arc::new(move |packed| sender.send(packed).unwrap())));
+//! one.on_flush(Some(Arc::new(move |packed| sender.send(packed).unwrap())));
 //! for store in [&one, &other] {
 //!     let mut batch = store.batch();
 //!     let rows = batch.rows(&TableName::new("tide"));
@@ -24,8 +24,8 @@
 //! one.flush()?;
 //! let packed = receiver.recv()?;
 //! let files = packed.files.into_iter().map(|file| file.read()).collect::<Result<_, _>>()?;
-//! assert!(other.take_packed(None, other.last_seq(), files)?);
-//! assert_eq!(other.taken_rows(), 1);
+//! assert!(other.install_shipped_files(None, other.last_seq(), files)?);
+//! assert_eq!(other.shipped_rows(), 1);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 

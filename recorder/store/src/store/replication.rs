@@ -1,7 +1,7 @@
 //! The methods of [`Store`] that a cluster works with.
 //!
 //! In a cluster, a write is not stored at once. The cluster commits it to its replicated
-//! log, and then calls one of the `apply_` methods on every replica. The `_packed` methods let one
+//! log, and then calls one of the `apply_` methods on every replica. Further methods let one
 //! replica flush rows and ship its files to the others.
 
 use std::ops::RangeInclusive;
@@ -208,29 +208,29 @@ impl Store {
     }
 
     /// Sets a callback that the flush thread calls after each flush of rows.
-    pub fn on_packed(&self, callback: Option<OnPacked>) {
+    pub fn on_flush(&self, callback: Option<OnPacked>) {
         self.shared.shipping.subscribe(callback);
     }
 
     /// Delays flushes, because another replica will ship its files.
-    pub fn expect_packed(&self, expected: bool) {
+    pub fn expect_shipped_files(&self, expected: bool) {
         self.shared.state.lock().tables.waits = expected;
     }
 
     /// Installs files that another replica has flushed, with the rows up to this store's seq
     /// `through`. They must have all rows after the seq `after`, or with `None` all rows that are
     /// in no file here. Returns `false` if they do not match the memtable or are not needed.
-    pub fn take_packed(
+    pub fn install_shipped_files(
         &self,
         after: Option<u64>,
         through: u64,
         files: Vec<ShippedFile>,
     ) -> Result<bool, StoreError> {
-        self.shared.take_packed(after, through, files)
+        self.shared.install_shipped_files(after, through, files)
     }
 
-    /// Rows in [shipped files](Self::take_packed) since the store was opened.
-    pub fn taken_rows(&self) -> u64 {
+    /// Rows in [shipped files](Self::install_shipped_files) since the store was opened.
+    pub fn shipped_rows(&self) -> u64 {
         self.shared.shipping.received()
     }
 

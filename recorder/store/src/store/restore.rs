@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tidewire_idl::{Guid, KeyHash, Sample};
-use tidewire_table::{Registry, Run, Span, Table, Want, wire};
+use tidewire_table::{ReadRequest, Registry, Run, Span, Table, wire};
 
 use super::Store;
 use crate::base::StoreError;
@@ -157,9 +157,10 @@ impl Store {
         for span in &run.spans {
             let tags = tags_of(&table.series.read(), &[span.series]).concat();
             let series = view.all_series().find(tags.iter().map(|(tag, value)| (&**tag, &**value)));
-            let want = Want { times: first..=last, ..Want::new(series.as_slice(), &[]) };
+            let request =
+                ReadRequest { times: first..=last, ..ReadRequest::new(series.as_slice(), &[]) };
             let mut stored: HashSet<i64> = HashSet::new();
-            let read = view.read(&want, &mut |_, piece| {
+            let read = view.read(&request, &mut |_, piece| {
                 stored.extend(piece.times);
                 ControlFlow::Continue(())
             });

@@ -49,7 +49,7 @@ impl Store {
     }
 
     /// Counts changes to stored rows and samples. A copy that was made while it grew may lack one.
-    pub fn changed(&self) -> u64 {
+    pub fn change_count(&self) -> u64 {
         self.shared.change_count.load(Ordering::Acquire)
     }
 
@@ -97,7 +97,7 @@ impl Store {
     }
 
     /// Copies the remote files of a volume, so that it is local again. `changed` is the value of
-    /// [`Self::changed`] from before they were requested. Returns `false` if data has changed
+    /// [`Self::change_count`] from before they were requested. Returns `false` if data has changed
     /// since: then request them again.
     ///
     /// # Errors

@@ -15,7 +15,7 @@ use crate::error::TableError;
 use crate::registry::Table;
 use crate::run::sparse::{MAX_CELLS_PER_VALUE, MAX_DENSE_COLUMNS, is_sparse};
 use crate::run::{Run, Span, push_span};
-use crate::view::{Layer, Piece, TableView, Want};
+use crate::view::{Layer, Piece, ReadRequest, TableView};
 
 /// About this many rows are in memory at a time.
 const MAX_RUN_ROWS: u64 = 1 << 19;
@@ -86,8 +86,8 @@ pub fn merge_runs(
         }
         let window_count = extent.rows.div_ceil(max_rows).max(1);
         for window in time_windows(first, last, window_count) {
-            let want = Want { times: window, ..Want::new(&series, &fields) };
-            let flow = read_runs(&view, &want, &mut |run| match without {
+            let request = ReadRequest { times: window, ..ReadRequest::new(&series, &fields) };
+            let flow = read_runs(&view, &request, &mut |run| match without {
                 Some(Without { series, times }) => take(run.without(series, times)),
                 None => take(run),
             })?;
@@ -220,12 +220,12 @@ fn series_extents(layers: &[Layer]) -> HashMap<u32, SeriesExtent> {
 /// Reads rows into one run, or into several if it would be mostly NULLs.
 fn read_runs(
     view: &TableView,
-    want: &Want<'_>,
+    request: &ReadRequest<'_>,
     take: &mut dyn FnMut(Run) -> ControlFlow<()>,
 ) -> Result<ControlFlow<()>, TableError> {
     let mut builder = RunBuilder::new(view);
     let mut flow = ControlFlow::Continue(());
-    view.read(want, &mut |series, piece| {
+    view.read(request, &mut |series, piece| {
         // `Break` only makes the view skip to the next series, so it is repeated for each.
         flow?;
         if !builder.try_add(series, piece) {

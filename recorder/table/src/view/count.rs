@@ -5,7 +5,7 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use super::{Layer, TableView, Want};
+use super::{Layer, ReadRequest, TableView};
 use crate::error::TableError;
 
 /// A time range that is covered by one layer, or by several that overlap.
@@ -58,7 +58,7 @@ impl TableView {
 
     fn count_by_reading(&self, times: RangeInclusive<i64>) -> Result<u64, TableError> {
         let series = self.series_in(&times);
-        let without_fields = Want { times, ..Want::new(&series, &[]) };
+        let without_fields = ReadRequest { times, ..ReadRequest::new(&series, &[]) };
         let mut count = 0;
         self.read(&without_fields, &mut |_, piece| {
             count += piece.times.len() as u64;

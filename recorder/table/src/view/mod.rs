@@ -2,7 +2,7 @@
 //!
 //! A [`TableView`] stacks *layers*, which are in-memory runs and part files. Where they have a row
 //! with the same series and time, the newest value of each field wins. A reader describes its rows
-//! with a [`Want`], and gets them series by series, in [`Piece`]s.
+//! with a [`ReadRequest`], and gets them series by series, in [`Piece`]s.
 
 mod count;
 mod hidden;
@@ -61,7 +61,7 @@ impl Layer {
 /// ```
 /// use std::ops::ControlFlow;
 /// use std::sync::Arc;
-/// use tidewire_table::{Batch, Layer, TableName, TableView, Value, Want};
+/// use tidewire_table::{Batch, Layer, TableName, TableView, Value, ReadRequest};
 ///
 /// let mut batch = Batch::new(Arc::default());
 /// let rows = batch.rows(&TableName::new("tide"));
@@ -74,9 +74,9 @@ impl Layer {
 ///
 /// let view = TableView::new(table, vec![Layer::Run(Arc::new(run))]);
 /// let (series, fields) = ([pier], [0]);
-/// let want = Want { times: 6..=8, ..Want::new(&series, &fields) };
+/// let request = ReadRequest { times: 6..=8, ..ReadRequest::new(&series, &fields) };
 /// let mut found = Vec::new();
-/// view.read(&want, &mut |_, piece| {
+/// view.read(&request, &mut |_, piece| {
 ///     let level = piece.cells[0].expect("it has values");
 ///     found.extend(piece.rows.clone().map(|row| format!("{:?}", level.get(row))));
 ///     ControlFlow::Continue(())
@@ -105,8 +105,7 @@ pub type Together<'a> = dyn Fn(&RangeInclusive<i64>) -> bool + 'a;
 
 /// Which rows to read.
 #[derive(Clone)]
-#[doc(alias = "ReadRequest")]
-pub struct Want<'a> {
+pub struct ReadRequest<'a> {
     /// Series numbers, in the order to read them.
     pub series: &'a [u32],
     /// Indices into [`TableView::fields`], or those of hidden columns.
@@ -119,7 +118,7 @@ pub struct Want<'a> {
     pub together: Option<&'a Together<'a>>,
 }
 
-impl<'a> Want<'a> {
+impl<'a> ReadRequest<'a> {
     /// All rows, the oldest first.
     pub fn new(series: &'a [u32], fields: &'a [usize]) -> Self {
         Self { series, fields, times: ALL_TIMES, newest_first: false, together: None }
@@ -132,7 +131,7 @@ pub struct Piece<'a> {
     pub times: &'a [i64],
     /// The range of the rows in `cells`.
     pub rows: Range<usize>,
-    /// One for each of [`Want::fields`], in the field's kind; `None` if no row has a value.
+    /// One for each of [`ReadRequest::fields`], in the field's kind; `None` if no row has a value.
     pub cells: &'a [Option<&'a Cells>],
     /// The statistics of each field, in place of its rows. Then `cells` is empty, `times` has the
     /// first and last time, and `rows` only counts them.

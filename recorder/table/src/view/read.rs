@@ -11,7 +11,7 @@ use std::ops::{ControlFlow, Range};
 
 use super::piece::LoadedRows;
 use super::plan::Segment;
-use super::{Layer, OnReadError, Piece, TableView, Take, Want};
+use super::{Layer, OnReadError, Piece, ReadRequest, TableView, Take};
 use crate::cells::Cells;
 use crate::error::TableError;
 use crate::part::{BlockRows, ColumnStats};
@@ -22,19 +22,19 @@ impl TableView {
     ///
     /// # Errors
     /// A file cannot be read or is damaged. No row of the affected block was passed on.
-    pub fn read(&self, want: &Want<'_>, take: &mut Take<'_>) -> Result<(), TableError> {
-        self.read_with(want, take, &mut |error| Err(error))
+    pub fn read(&self, request: &ReadRequest<'_>, take: &mut Take<'_>) -> Result<(), TableError> {
+        self.read_with(request, take, &mut |error| Err(error))
     }
 
     /// Reads like [`Self::read`], but skips damaged columns and blocks. Older rows that a damaged
     /// block had overwritten reappear. Each damage is reported to `damaged` at least once.
     pub fn read_past_damage(
         &self,
-        want: &Want<'_>,
+        request: &ReadRequest<'_>,
         take: &mut Take<'_>,
         damaged: &mut dyn FnMut(TableError),
     ) {
-        let result = self.read_with(want, take, &mut |error| {
+        let result = self.read_with(request, take, &mut |error| {
             damaged(error);
             Ok(())
         });
@@ -42,11 +42,15 @@ impl TableView {
     }
 
     /// Passes on the statistics of each block that has them, as [`Piece::known`]. It reads no file.
-    pub fn read_statistics(&self, want: &Want<'_>, take: &mut dyn FnMut(u32, &Piece<'_>)) {
-        for series in want.series {
-            for group in self.segment_groups(*series, &want.times) {
+    pub fn read_statistics(
+        &self,
+        request: &ReadRequest<'_>,
+        take: &mut dyn FnMut(u32, &Piece<'_>),
+    ) {
+        for series in request.series {
+            for group in self.segment_groups(*series, &request.times) {
                 if let [segment] = &group[..]
-                    && let Some(statistics) = self.statistics(segment, want)
+                    && let Some(statistics) = self.statistics(segment, request)
                 {
                     take(*series, &statistics.as_piece());
                 }
@@ -56,15 +60,15 @@ impl TableView {
 
     fn read_with(
         &self,
-        want: &Want<'_>,
+        request: &ReadRequest<'_>,
         take: &mut Take<'_>,
         on_error: &mut OnReadError<'_>,
     ) -> Result<(), TableError> {
         let loaded = self.layers.iter().map(|_| None).collect();
-        let mut scan = ViewScan { view: self, want, on_error, loaded };
-        for series in want.series {
-            let mut groups = self.segment_groups(*series, &want.times);
-            if want.newest_first {
+        let mut scan = ViewScan { view: self, request, on_error, loaded };
+        for series in request.series {
+            let mut groups = self.segment_groups(*series, &request.times);
+            if request.newest_first {
                 groups.reverse();
             }
             for group in groups {
@@ -78,19 +82,23 @@ impl TableView {
 
     /// The statistics that can stand for a segment. It must be a whole block within the wanted
     /// times, and each wanted field must be a single column that needs no conversion.
-    fn statistics(&self, segment: &Segment, want: &Want<'_>) -> Option<BlockStatistics<'_>> {
+    fn statistics(
+        &self,
+        segment: &Segment,
+        request: &ReadRequest<'_>,
+    ) -> Option<BlockStatistics<'_>> {
         const NO_VALUES: ColumnStats<'_> =
             ColumnStats { count: 0, least: None, most: None, sum: 0.0 };
         let Layer::Part(part) = &self.layers[segment.layer] else { return None };
         let block = segment.block?;
         let times = [segment.min_time, segment.max_time];
-        let is_within_times = times.iter().all(|time| want.times.contains(time));
+        let is_within_times = times.iter().all(|time| request.times.contains(time));
         if !is_within_times || part.block_series(block).len() != 1 {
             return None;
         }
 
         let mut fields = Vec::new();
-        for index in want.fields {
+        for index in request.fields {
             let field = self.field(*index);
             let [column] = field.columns[..] else { return None };
             if self.conversion(field, column).is_some() {
@@ -118,7 +126,7 @@ impl BlockStatistics<'_> {
 /// A read in progress.
 struct ViewScan<'a> {
     view: &'a TableView,
-    want: &'a Want<'a>,
+    request: &'a ReadRequest<'a>,
     on_error: &'a mut OnReadError<'a>,
     /// What was loaded last from each layer. Series that follow one another often share a block.
     loaded: Vec<Option<LoadedRows<'a>>>,
@@ -134,8 +142,8 @@ impl<'a> ViewScan<'a> {
     ) -> Result<ControlFlow<()>, TableError> {
         let [segment] = group else { return self.read_overlapping(series, group, take) };
 
-        if let Some(accepts_statistics) = self.want.together
-            && let Some(statistics) = self.view.statistics(segment, self.want)
+        if let Some(accepts_statistics) = self.request.together
+            && let Some(statistics) = self.view.statistics(segment, self.request)
             && accepts_statistics(&(segment.min_time..=segment.max_time))
         {
             // A reader that answers statistics with `Break` wants the rows after all.
@@ -160,8 +168,8 @@ impl<'a> ViewScan<'a> {
         group: &[Segment],
         take: &mut Take<'_>,
     ) -> Result<ControlFlow<()>, TableError> {
-        let want = self.want;
-        let merge = self.view.merge_fields(want.fields);
+        let request = self.request;
+        let merge = self.view.merge_fields(request.fields);
         let mut oldest_first: Vec<&Segment> = group.iter().collect();
         oldest_first.sort_by_key(|segment| (segment.layer, segment.min_time));
 
@@ -183,9 +191,9 @@ impl<'a> ViewScan<'a> {
         }
 
         let copies: Vec<&Run> = copies.iter().collect();
-        let merged = combine_in_slices(&copies, &want.times, &merge.field_of_columns);
-        Ok(in_wanted_order(merged.iter().filter(|run| !run.is_empty()), want, |run| {
-            let cells = by_field(run.columns.iter().map(|(index, cells)| (*index, cells)), want);
+        let merged = combine_in_slices(&copies, &request.times, &merge.field_of_columns);
+        Ok(in_wanted_order(merged.iter().filter(|run| !run.is_empty()), request, |run| {
+            let cells = by_field(run.columns.iter().map(|(index, cells)| (*index, cells)), request);
             let piece = Piece { times: &run.times, rows: 0..run.len(), cells: &cells, known: None };
             take(series, &piece)
         }))
@@ -213,19 +221,19 @@ impl<'a> ViewScan<'a> {
                 }
             }
         }
-        loaded.slices = self.view.slices(layer, block, self.want.fields, self.on_error)?;
+        loaded.slices = self.view.slices(layer, block, self.request.fields, self.on_error)?;
         Ok(loaded)
     }
 
     /// The rows of a loaded segment that are within the wanted times.
     fn wanted_rows(&self, series: u32, segment: &Segment) -> Range<usize> {
         if let Layer::Run(run) = &self.view.layers[segment.layer] {
-            return run.rows(series, &self.want.times);
+            return run.rows(series, &self.request.times);
         }
         let Some(block) = self.loaded_block(segment.layer) else { return 0..0 };
         let position = segment.series_in_block;
         let start = if position == 0 { 0 } else { block.ends[position - 1] as usize };
-        within(&block.times, start..block.ends[position] as usize, &self.want.times)
+        within(&block.times, start..block.ends[position] as usize, &self.request.times)
     }
 
     fn loaded_block(&self, layer: usize) -> Option<&BlockRows> {
@@ -250,9 +258,9 @@ impl<'a> ViewScan<'a> {
     ) -> ControlFlow<()> {
         let times = self.loaded_times(layer);
         let Some(loaded) = &self.loaded[layer] else { return ControlFlow::Continue(()) };
-        in_wanted_order(loaded.slices_of(rows), self.want, |(slice, rows)| {
+        in_wanted_order(loaded.slices_of(rows), self.request, |(slice, rows)| {
             let present = slice.cells.iter().map(|(index, cells)| (*index, &**cells));
-            let cells = by_field(present, self.want);
+            let cells = by_field(present, self.request);
             let times = &times[rows.clone()];
             take(series, &Piece { times, rows: slice.cells_of(&rows), cells: &cells, known: None })
         })
@@ -269,7 +277,7 @@ impl<'a> ViewScan<'a> {
     ) -> Vec<Run> {
         let times = self.loaded_times(layer);
         let Some(loaded) = &self.loaded[layer] else { return Vec::new() };
-        let arrival_index = self.want.fields.len() as u32;
+        let arrival_index = self.request.fields.len() as u32;
 
         let mut runs = Vec::with_capacity(1);
         for (slice, rows) in loaded.slices_of(rows) {
@@ -297,9 +305,9 @@ fn copy_of(cells: &Cells, rows: Range<usize>) -> Cells {
 /// The cells of each wanted field, given those that exist with their indices.
 fn by_field<'a>(
     present: impl Iterator<Item = (u32, &'a Cells)>,
-    want: &Want<'_>,
+    request: &ReadRequest<'_>,
 ) -> Vec<Option<&'a Cells>> {
-    let mut by_field = vec![None; want.fields.len()];
+    let mut by_field = vec![None; request.fields.len()];
     for (index, cells) in present {
         // The arrival numbers of a merge come after the fields.
         if let Some(slot) = by_field.get_mut(index as usize) {
@@ -312,8 +320,8 @@ fn by_field<'a>(
 /// Visits pieces that ascend in time, the newest first if that is wanted.
 fn in_wanted_order<T>(
     mut pieces: impl DoubleEndedIterator<Item = T>,
-    want: &Want<'_>,
+    request: &ReadRequest<'_>,
     visit: impl FnMut(T) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
-    if want.newest_first { pieces.rev().try_for_each(visit) } else { pieces.try_for_each(visit) }
+    if request.newest_first { pieces.rev().try_for_each(visit) } else { pieces.try_for_each(visit) }
 }

@@ -68,7 +68,7 @@ impl Damage {
     }
 
     /// Whether no data was lost.
-    pub fn is_mended(&self) -> bool {
+    pub fn is_lossless(&self) -> bool {
         self.samples == 0 && self.rows == 0 && self.values == 0 && !self.uncounted
     }
 }

@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tidewire_table::{Table, TableName, TableView, Want};
+use tidewire_table::{ReadRequest, Table, TableName, TableView};
 
 use super::shards::INTERNAL_DATABASE;
 use crate::base::StoreError;
@@ -240,8 +240,8 @@ impl ReplicaSnapshot {
         let mut series = view.series_in(&times);
         view.all_series().sort(&mut series);
 
-        let want = Want { times, ..Want::new(&series, &fields) };
-        let read = view.read(&want, &mut |series, piece| {
+        let request = ReadRequest { times, ..ReadRequest::new(&series, &fields) };
+        let read = view.read(&request, &mut |series, piece| {
             if is_cancelled() {
                 return ControlFlow::Break(());
             }

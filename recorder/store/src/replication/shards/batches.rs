@@ -5,7 +5,7 @@
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
-use tidewire_table::{Batch, Column, Piece, TableView, Want};
+use tidewire_table::{Batch, Column, Piece, ReadRequest, TableView};
 
 use crate::base::StoreError;
 use crate::correction::tags;
@@ -69,11 +69,11 @@ pub(crate) fn send_rows(
     let view = TableView::columns(view.table().clone(), view.layers().to_vec());
     view.all_series().sort(&mut series);
     let fields: Vec<usize> = (0..view.fields().len()).collect();
-    let want = Want { times: times.clone(), ..Want::new(&series, &fields) };
+    let request = ReadRequest { times: times.clone(), ..ReadRequest::new(&series, &fields) };
 
     let mut outgoing = OutgoingRows::new();
     let mut sent = Ok(());
-    let read = view.read(&want, &mut |series, piece| {
+    let read = view.read(&request, &mut |series, piece| {
         if sent.is_err() {
             return ControlFlow::Break(());
         }
