@@ -17,7 +17,7 @@ use tidewire_store::replication::shards::GroupId;
 use tidewire_store::{Feed, FeedEvent, Store, TopicMeta};
 use tidewire_table::{Registry, wire};
 
-use crate::source::shards::Groups;
+use crate::source::shards::GroupConnections;
 use crate::source::shards::protocol::{ChangedSample, FeedChange, WorkerReply, WorkerRequest};
 
 /// The longest that the commits of other groups, and a change of the map, go unnoticed.
@@ -39,7 +39,7 @@ type Commit = Arc<[FeedEvent]>;
 pub struct ClusterFeed {
     local_feed: Mutex<Feed>,
     /// This is `None` outside a cluster.
-    groups: Option<Arc<Groups>>,
+    groups: Option<Arc<GroupConnections>>,
     /// The queue of the other groups' commits. Each follower gets a clone of `sender`.
     remote_commits: Mutex<Receiver<Commit>>,
     sender: SyncSender<Commit>,
@@ -76,7 +76,7 @@ impl ClusterFeed {
         let (sender, remote_commits) = sync_channel(MAX_QUEUED_COMMITS);
         let feed = Self {
             local_feed: store.subscribe().into(),
-            groups: store.replicated_log().and_then(|log| log.shards()).map(Groups::new),
+            groups: store.replicated_log().and_then(|log| log.shards()).map(GroupConnections::new),
             remote_commits: remote_commits.into(),
             sender,
             lost: Arc::default(),
@@ -156,7 +156,7 @@ impl ClusterFeed {
 
     fn subscribe(
         &self,
-        groups: &Arc<Groups>,
+        groups: &Arc<GroupConnections>,
         group: GroupId,
         name: &str,
     ) -> Arc<GroupSubscription> {
@@ -180,7 +180,7 @@ impl ClusterFeed {
 
 /// Receives the commits of one group.
 struct GroupFollower {
-    groups: Arc<Groups>,
+    groups: Arc<GroupConnections>,
     group: GroupId,
     subscription: Weak<GroupSubscription>,
     sender: SyncSender<Commit>,

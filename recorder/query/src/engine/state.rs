@@ -15,7 +15,7 @@ use super::options::EngineOptions;
 use crate::distributed::Coordinator;
 use crate::error::QueryError;
 use crate::rollup;
-use crate::source::shards::{Attempt, ClusterSession, Groups};
+use crate::source::shards::{Attempt, ClusterSession, GroupConnections};
 use crate::source::{Catalog, ReadScope, ReaderPool, SqlNameCache};
 use crate::sql::{MemoryBudget, Sessions, Shortcut, default_memory};
 
@@ -122,7 +122,7 @@ impl EngineState {
             Some(groups) => groups,
             None => {
                 let found = self.shards.connect(&self.dir).map_err(ClusterUnreachable::NotFound)?;
-                self.pool.groups.get_or_init(|| Groups::new(found))
+                self.pool.groups.get_or_init(|| GroupConnections::new(found))
             }
         };
         match ClusterSession::start(groups, attempt, scope.is_partial())? {

@@ -16,7 +16,7 @@ use tidewire_store::{
     Chunk, InstanceReader, Leaves, SharedLeaves, StoreError, StoreReader, Tables, TopicSummary,
 };
 
-use super::shards::Groups;
+use super::shards::GroupConnections;
 use crate::source::{Diagnostics, ReadScope};
 
 /// Each idle reader takes memory, since it keeps what it has read of the journal.
@@ -62,7 +62,7 @@ pub(crate) struct ReaderPool {
     /// Reads the volumes that this recorder does not store.
     volumes: OnceLock<Arc<dyn ReplicaVolumes>>,
     /// Set once the recording is known to be a share of a cluster, or may become one.
-    pub(crate) groups: OnceLock<Arc<Groups>>,
+    pub(crate) groups: OnceLock<Arc<GroupConnections>>,
     /// Counts files that were gone when a query opened them.
     moved_files: Arc<AtomicU64>,
     /// Tests set this to turn leaves off, so that whole samples are always decoded.
@@ -85,7 +85,7 @@ impl ReaderPool {
     /// Connects the pool to a cluster. Only the first call counts.
     pub(crate) fn set_replication(&self, replication: Replication) {
         if let Some(shards) = replication.log.shards() {
-            self.groups.get_or_init(|| Groups::new(shards));
+            self.groups.get_or_init(|| GroupConnections::new(shards));
         }
         self.volumes.get_or_init(|| replication.volumes);
 

@@ -28,7 +28,9 @@ use tokio::runtime::Runtime;
 
 use super::runtime::{new_runtime, shut_down};
 use crate::distributed::{PeerListener, listen_for_tasks};
-use crate::source::shards::protocol::{Failure, Opened, ScanMessage, WorkerReply, WorkerRequest};
+use crate::source::shards::protocol::{
+    OpenedSnapshot, ScanMessage, WorkerFailure, WorkerReply, WorkerRequest,
+};
 use crate::source::shards::{WorkerConnection, encode};
 use crate::source::{Catalog, IncomingMove, ReadScope, ReaderPool};
 use crate::sql::limits::{self, Cancellation};
@@ -204,25 +206,26 @@ fn serve(weak_worker: &Weak<WorkerState>, stream: TcpStream) -> io::Result<()> {
 impl WorkerState {
     /// The worker's store, if that belongs to `group`.
     fn store(&self, group: GroupId) -> WorkerReply<Arc<Store>> {
-        let store = self.store.upgrade().ok_or_else(|| Failure::unavailable("it is stopping"))?;
+        let store =
+            self.store.upgrade().ok_or_else(|| WorkerFailure::unavailable("it is stopping"))?;
         let shards = store.replicated_log().and_then(|log| log.shards());
         match shards.map(|shards| shards.own_group()) {
             Some(Some(own_group)) if own_group == group => Ok(store),
             // This recorder's version of the map has no group for it.
-            Some(None) => Err(Failure::OtherMap),
-            _ => Err(Failure::unavailable("it is not in that group")),
+            Some(None) => Err(WorkerFailure::OtherMap),
+            _ => Err(WorkerFailure::unavailable("it is not in that group")),
         }
     }
 
     fn sql(&self) -> WorkerReply<&SqlResources> {
         let sql = self.sql.get_or_init(|| {
-            let memory = MemoryBudget::new(default_memory()).map_err(Failure::unavailable)?;
+            let memory = MemoryBudget::new(default_memory()).map_err(WorkerFailure::unavailable)?;
             let sessions =
-                Sessions::new(memory.runtime.clone(), &[]).map_err(Failure::unavailable)?;
-            let state = sessions.start(None).map_err(Failure::unavailable)?;
+                Sessions::new(memory.runtime.clone(), &[]).map_err(WorkerFailure::unavailable)?;
+            let state = sessions.start(None).map_err(WorkerFailure::unavailable)?;
             Ok(SqlResources { memory, state: Arc::new(state) })
         });
-        sql.as_ref().map_err(Failure::clone)
+        sql.as_ref().map_err(WorkerFailure::clone)
     }
 
     /// Opens a session under a `version` of the shard map, with the replicated log up to at least
@@ -233,33 +236,33 @@ impl WorkerState {
         version: u64,
         position: u64,
         known_digest: Option<u64>,
-    ) -> WorkerReply<Opened> {
+    ) -> WorkerReply<OpenedSnapshot> {
         let store = self.store(group)?;
         let state = self.sql()?.state.clone();
-        let log = store.replicated_log().ok_or(Failure::OtherMap)?;
-        let shards = log.shards().ok_or(Failure::OtherMap)?;
+        let log = store.replicated_log().ok_or(WorkerFailure::OtherMap)?;
+        let shards = log.shards().ok_or(WorkerFailure::OtherMap)?;
         log.catch_up();
         if !log.wait_for(position) {
-            return Err(Failure::unavailable("it is behind its group"));
+            return Err(WorkerFailure::unavailable("it is behind its group"));
         }
 
         let mut catalog = self.catalog_at_version(&store, &*shards, group, version)?;
-        let map = match shards.map().map_err(Failure::unavailable)? {
+        let map = match shards.map().map_err(WorkerFailure::unavailable)? {
             Some(map) if map.version == version => map,
-            _ => return Err(Failure::OtherMap),
+            _ => return Err(WorkerFailure::OtherMap),
         };
         // Rows that are being moved here stay hidden until this group owns them.
         catalog.copies = IncomingMove::of(map, group, state.clone());
 
         let description = catalog.describe();
         let mut hasher = DefaultHasher::new();
-        hasher.write(&encode(&description).map_err(Failure::unavailable)?);
+        hasher.write(&encode(&description).map_err(WorkerFailure::unavailable)?);
         let digest = hasher.finish();
 
         let session = self.next_session.fetch_add(1, Ordering::Relaxed);
         self.sessions.lock().insert(session, Arc::new(PinnedSnapshot::new(catalog, state)));
         let description = if known_digest == Some(digest) { None } else { Some(description) };
-        Ok(Opened { session, position: log.applied_index(), digest, description })
+        Ok(OpenedSnapshot { session, position: log.applied_index(), digest, description })
     }
 
     /// Takes a snapshot while the store has exactly the rows of `group` under a version of the map.
@@ -275,33 +278,34 @@ impl WorkerState {
         let reads_files = store.has_topics();
         if reads_files {
             if !shards.at_version(group, version, &mut || {}) {
-                return Err(Failure::OtherMap);
+                return Err(WorkerFailure::OtherMap);
             }
-            store.sync_for_readers().map_err(Failure::unavailable)?;
+            store.sync_for_readers().map_err(WorkerFailure::unavailable)?;
         }
 
-        let mut catalog = Err(Failure::OtherMap);
+        let mut catalog = Err(WorkerFailure::OtherMap);
         let is_at_version = shards.at_version(group, version, &mut || {
             catalog = self.current_catalog(store, reads_files);
         });
-        if is_at_version { catalog } else { Err(Failure::OtherMap) }
+        if is_at_version { catalog } else { Err(WorkerFailure::OtherMap) }
     }
 
     fn current_catalog(&self, store: &Store, reads_files: bool) -> WorkerReply<Catalog> {
         if reads_files {
-            let snapshot = self.pool.snapshot(&ReadScope::all()).map_err(Failure::unavailable)?;
+            let snapshot =
+                self.pool.snapshot(&ReadScope::all()).map_err(WorkerFailure::unavailable)?;
             return Ok(Catalog::new(snapshot));
         }
         if store.has_topics() {
             // The first topic has only just arrived, so the files were not synced for it.
-            return Err(Failure::OtherMap);
+            return Err(WorkerFailure::OtherMap);
         }
         Ok(Catalog::of_row_tables(store.tables()))
     }
 
     fn snapshot(&self, session: u64) -> WorkerReply<Arc<PinnedSnapshot>> {
         let snapshot = self.sessions.lock().get(&session).cloned();
-        snapshot.ok_or_else(|| Failure::unavailable(RELEASED))
+        snapshot.ok_or_else(|| WorkerFailure::unavailable(RELEASED))
     }
 
     /// Hands a connection over to the task server.

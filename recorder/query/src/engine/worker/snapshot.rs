@@ -25,8 +25,8 @@ use tidewire_influxql::{SourceError, Table};
 use super::pages;
 use crate::rollup::{self, WithRollups};
 use crate::source::shards::protocol::{
-    DefinedTable, Failure, RemoteDamage, RemotePlan, RemoteTopK, ScanMessage, SeriesList,
-    SeriesRequest, SessionNotes, ShareSummary, SnapshotCall, TopicCounts, WorkerReply,
+    DefinedTable, RemoteDamage, RemotePlan, RemoteTopK, ScanMessage, SeriesList, SeriesRequest,
+    SessionNotes, ShareSummary, SnapshotCall, TopicCounts, WorkerFailure, WorkerReply,
 };
 use crate::source::shards::{WorkerConnection, encode};
 use crate::source::{Catalog, ScanRequest, TableId, TableSource};
@@ -54,16 +54,16 @@ pub(super) struct PinnedSnapshot {
 }
 
 /// An error of Arrow counts as the query's fault. After any other, a replica may still succeed.
-fn to_failure(error: DataFusionError) -> Failure {
+fn to_failure(error: DataFusionError) -> WorkerFailure {
     match error.find_root() {
-        DataFusionError::External(error) => Failure::unavailable(error),
-        DataFusionError::ArrowError(error, _) => Failure::Invalid(error.to_string()),
-        other => Failure::unavailable(other.message()),
+        DataFusionError::External(error) => WorkerFailure::unavailable(error),
+        DataFusionError::ArrowError(error, _) => WorkerFailure::Invalid(error.to_string()),
+        other => WorkerFailure::unavailable(other.message()),
     }
 }
 
-fn not_in_snapshot() -> Failure {
-    Failure::unavailable("its snapshot lacks what the query refers to")
+fn not_in_snapshot() -> WorkerFailure {
+    WorkerFailure::unavailable("its snapshot lacks what the query refers to")
 }
 
 impl PinnedSnapshot {
@@ -82,7 +82,7 @@ impl PinnedSnapshot {
         let table = |id: &TableId| self.catalog.open(id).ok_or_else(not_in_snapshot);
         match call {
             SnapshotCall::Notes => self.reply(()),
-            SnapshotCall::Topics => self.reply(self.topics().map_err(Failure::unavailable)?),
+            SnapshotCall::Topics => self.reply(self.topics().map_err(WorkerFailure::unavailable)?),
             SnapshotCall::Summary(id) => self.reply(summary(&*table(&id)?)?),
             SnapshotCall::Extent(id) => self.reply(table(&id)?.extent()),
             SnapshotCall::EndTime { table: None, .. } => {
@@ -93,7 +93,7 @@ impl PinnedSnapshot {
             }
             SnapshotCall::Rollups(table) => {
                 let coverage = rollup::coverage(&*self.open_share(&table)?, &self.catalog);
-                self.reply(coverage.map_err(Failure::unavailable)?)
+                self.reply(coverage.map_err(WorkerFailure::unavailable)?)
             }
             SnapshotCall::Plan { table, projection, filters, limit } => {
                 let table = self.open_share(&table)?;
@@ -101,7 +101,7 @@ impl PinnedSnapshot {
             }
             SnapshotCall::Series(request) => {
                 let table = self.open_share(&request.table)?;
-                self.reply(self.open_reader(&*table, &request).map_err(Failure::unavailable)?)
+                self.reply(self.open_reader(&*table, &request).map_err(WorkerFailure::unavailable)?)
             }
             SnapshotCall::Page { reader, request, series } => {
                 self.reply(self.with_reader(reader, |table| pages::read(table, &request, &series))?)
@@ -115,7 +115,7 @@ impl PinnedSnapshot {
     }
 
     fn reply(&self, value: impl Serialize) -> WorkerReply<Vec<u8>> {
-        encode(&WorkerReply::Ok((value, self.notes()?))).map_err(Failure::unavailable)
+        encode(&WorkerReply::Ok((value, self.notes()?))).map_err(WorkerFailure::unavailable)
     }
 
     fn notes(&self) -> WorkerReply<SessionNotes> {
@@ -276,7 +276,7 @@ impl PinnedSnapshot {
         read: impl FnOnce(&dyn Table) -> Result<T, SourceError>,
     ) -> WorkerReply<T> {
         let reader = self.readers.lock().get(reader).cloned().ok_or_else(not_in_snapshot)?;
-        read(&**reader.lock()).map_err(Failure::unavailable)
+        read(&**reader.lock()).map_err(WorkerFailure::unavailable)
     }
 }
 
@@ -306,7 +306,7 @@ fn coarsened(mut blocks: Vec<(i64, i64, u64)>) -> Vec<(i64, i64, u64)> {
 }
 
 fn summary(table: &dyn TableSource) -> WorkerReply<ShareSummary> {
-    let summary = table.summary().map_err(Failure::unavailable)?;
+    let summary = table.summary().map_err(WorkerFailure::unavailable)?;
     Ok(ShareSummary {
         type_name: summary.type_name,
         rows: summary.rows.map_err(|error| RemoteDamage(error.to_string())),

@@ -1,8 +1,8 @@
 //! Sends requests to the recorders of a sharded cluster's replica groups.
 //!
-//! [`Groups`] has what all queries of a process share: a pool of idle connections, and the last
-//! description of each group's tables. A [`BusyConnection`] is a connection that is taken from that
-//! pool.
+//! [`GroupConnections`] has what all queries of a process share: a pool of idle connections, and
+//! the last description of each group's tables. A [`BusyConnection`] is a connection that is taken
+//! from that pool.
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
@@ -26,7 +26,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_IDLE_CONNECTIONS: usize = 16;
 
 #[derive(Debug)]
-pub(crate) struct Groups {
+pub(crate) struct GroupConnections {
     /// The shard map, and the means to reach each group.
     pub shards: Arc<dyn Shards>,
     /// The idle connections by address, the most recently used one last.
@@ -51,12 +51,12 @@ pub(super) struct DigestedDescription {
 
 /// A connection with a request in progress. Dropping it closes the connection.
 pub(crate) struct BusyConnection {
-    groups: Arc<Groups>,
+    groups: Arc<GroupConnections>,
     address: String,
     pub connection: WorkerConnection,
 }
 
-impl Groups {
+impl GroupConnections {
     pub fn new(shards: Arc<dyn Shards>) -> Arc<Self> {
         Arc::new(Self { shards, idle: Mutex::default(), last_contacts: Mutex::default() })
     }
@@ -132,7 +132,7 @@ impl BusyConnection {
 /// Decides after each read timeout whether to wait longer. A worker may compute for any time, as
 /// long as its recorder responds to probes.
 fn while_alive(
-    groups: &Groups,
+    groups: &GroupConnections,
     address: &str,
     is_cancelled: &dyn Fn() -> bool,
 ) -> impl FnMut() -> bool {

@@ -22,7 +22,7 @@ pub(crate) use attempt::Attempt;
 pub(crate) use conditions::of_statement;
 pub(crate) use connection::{WorkerConnection, encode};
 pub(crate) use description::GroupDescription;
-pub(crate) use groups::Groups;
+pub(crate) use groups::GroupConnections;
 pub(crate) use scan::ShardScan;
 pub(crate) use session::ClusterSession;
 pub(crate) use table::ShardedSource;

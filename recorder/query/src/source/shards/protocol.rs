@@ -18,7 +18,7 @@ use crate::source::{Extent, TableId};
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum WorkerRequest {
     /// Pins a snapshot with the log up to `position`, until `Close` or the end of this connection.
-    /// The reply is [`Opened`].
+    /// The reply is [`OpenedSnapshot`].
     Open {
         group: GroupId,
         /// The version of the shard map that the query uses.
@@ -81,10 +81,10 @@ pub(crate) enum SnapshotCall {
     Miss { reader: usize, request: PageRequest, series: Vec<usize> },
 }
 
-pub(crate) type WorkerReply<T> = Result<T, Failure>;
+pub(crate) type WorkerReply<T> = Result<T, WorkerFailure>;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Failure {
+pub(crate) enum WorkerFailure {
     /// The recorder has another version of the map.
     OtherMap,
     /// Another replica, or another attempt, may succeed.
@@ -101,7 +101,7 @@ pub(crate) struct DefinedTable {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Opened {
+pub(crate) struct OpenedSnapshot {
     pub session: u64,
     /// The last log entry that the snapshot may have.
     pub position: u64,
@@ -223,7 +223,7 @@ pub(crate) struct ChangedSample {
     pub payload: Vec<u8>,
 }
 
-impl Failure {
+impl WorkerFailure {
     pub fn unavailable(error: impl ToString) -> Self {
         Self::Unavailable(error.to_string())
     }

@@ -16,7 +16,7 @@ use tidewire_store::StoreError;
 
 use super::parallel::in_parallel;
 use super::protocol::{
-    DefinedTable, Failure, RemotePlan, RemoteTopK, ScanMessage, SnapshotCall, WorkerReply,
+    DefinedTable, RemotePlan, RemoteTopK, ScanMessage, SnapshotCall, WorkerFailure, WorkerReply,
     WorkerRequest,
 };
 use super::session::{ClusterSession, RemoteSnapshot};
@@ -145,7 +145,7 @@ impl ShardScan {
             if sink.is_closed() {
                 break;
             }
-            let read = read.unwrap_or_else(|error| Err(Failure::unavailable(error)));
+            let read = read.unwrap_or_else(|error| Err(WorkerFailure::unavailable(error)));
             read.map_err(|failure| external(self.session.failed(remote, failure)))?;
         }
         Ok(())

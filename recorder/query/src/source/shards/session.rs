@@ -19,9 +19,11 @@ use tidewire_store::replication::shards::{GroupId, ShardMap, TagValues};
 
 use super::attempt::Attempt;
 use super::description::{GroupDescription, TableDefinition};
-use super::groups::{BusyConnection, DigestedDescription, Groups, LastContact};
+use super::groups::{BusyConnection, DigestedDescription, GroupConnections, LastContact};
 use super::parallel::in_parallel;
-use super::protocol::{Failure, Opened, SessionNotes, SnapshotCall, WorkerReply, WorkerRequest};
+use super::protocol::{
+    OpenedSnapshot, SessionNotes, SnapshotCall, WorkerFailure, WorkerReply, WorkerRequest,
+};
 use crate::source::{Diagnostics, TableId};
 
 const DESCRIPTION_TTL: Duration = Duration::from_secs(1);
@@ -32,12 +34,12 @@ const MAP_TIMEOUT: Duration = Duration::from_secs(10);
 const MAP_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) struct ClusterSession {
-    pub groups: Arc<Groups>,
+    pub groups: Arc<GroupConnections>,
     pub map: Arc<ShardMap>,
     /// What the query is planned with. Unavailable groups have no entry.
     descriptions: BTreeMap<GroupId, DigestedDescription>,
     /// Each group's snapshot, or the reason why it has none, once the group has been asked.
-    snapshots: BTreeMap<GroupId, OnceLock<Result<Arc<RemoteSnapshot>, Failure>>>,
+    snapshots: BTreeMap<GroupId, OnceLock<Result<Arc<RemoteSnapshot>, WorkerFailure>>>,
     /// Further snapshots on a group's other recorders, which share the work of large aggregates.
     replicas: Mutex<BTreeMap<GroupId, Vec<Arc<RemoteSnapshot>>>>,
     attempt: Arc<Attempt>,
@@ -83,7 +85,7 @@ impl ClusterSession {
     /// Starts a session, and waits for the groups to agree on the shard map if necessary. Returns
     /// `None` if the cluster is not sharded.
     pub fn start(
-        groups: &Arc<Groups>,
+        groups: &Arc<GroupConnections>,
         attempt: &Arc<Attempt>,
         is_partial: bool,
     ) -> Result<Option<Arc<Self>>, StoreError> {
@@ -109,7 +111,7 @@ impl ClusterSession {
     }
 
     fn new(
-        groups: &Arc<Groups>,
+        groups: &Arc<GroupConnections>,
         map: Arc<ShardMap>,
         attempt: &Arc<Attempt>,
         is_partial: bool,
@@ -149,7 +151,7 @@ impl ClusterSession {
                 Ok(remote) => {
                     self.descriptions.insert(remote.group, remote.digested_description());
                 }
-                Err(Failure::OtherMap) => is_agreed = false,
+                Err(WorkerFailure::OtherMap) => is_agreed = false,
                 // This matters only if the query turns out to need the group.
                 Err(_) => {}
             }
@@ -165,13 +167,13 @@ impl ClusterSession {
     }
 
     /// A group's snapshot, which is taken on the first call.
-    fn snapshot(&self, group: GroupId) -> Result<Arc<RemoteSnapshot>, Failure> {
-        let slot = self.snapshots.get(&group).ok_or(Failure::OtherMap)?;
+    fn snapshot(&self, group: GroupId) -> Result<Arc<RemoteSnapshot>, WorkerFailure> {
+        let slot = self.snapshots.get(&group).ok_or(WorkerFailure::OtherMap)?;
         slot.get_or_init(|| self.pin(group).map(Arc::new)).clone()
     }
 
     /// Takes a snapshot on the first recorder of a group that can.
-    fn pin(&self, group: GroupId) -> Result<RemoteSnapshot, Failure> {
+    fn pin(&self, group: GroupId) -> Result<RemoteSnapshot, WorkerFailure> {
         let shards = &self.groups.shards;
         let mut nodes = shards.nodes(group);
         // A replica that has failed in the middle of two attempts is not the first choice again.
@@ -187,7 +189,7 @@ impl ClusterSession {
                     return Ok(remote);
                 }
                 Err(failure) => {
-                    has_other_map |= matches!(failure, Failure::OtherMap);
+                    has_other_map |= matches!(failure, WorkerFailure::OtherMap);
                     reasons.push(format!("{address}: {}", reason(failure)));
                 }
             }
@@ -196,16 +198,16 @@ impl ClusterSession {
         if has_other_map {
             // This brings both sides to the newer map, for the next try.
             shards.sync(group);
-            return Err(Failure::OtherMap);
+            return Err(WorkerFailure::OtherMap);
         }
         self.groups.remember(group, None);
         if reasons.is_empty() {
             reasons.push("none of its recorders has been started".to_owned());
         }
-        Err(Failure::Unavailable(reasons.join("; ")))
+        Err(WorkerFailure::Unavailable(reasons.join("; ")))
     }
 
-    fn pin_on(&self, group: GroupId, address: &str) -> Result<RemoteSnapshot, Failure> {
+    fn pin_on(&self, group: GroupId, address: &str) -> Result<RemoteSnapshot, WorkerFailure> {
         let shards = &self.groups.shards;
         let cached = self.groups.last_contact(group).and_then(|contact| contact.description);
         let request = WorkerRequest::Open {
@@ -215,9 +217,9 @@ impl ClusterSession {
             position: shards.position(group, 0),
             digest: cached.as_ref().map(|cached| cached.digest),
         };
-        let asked = self.groups.ask::<WorkerReply<Opened>>(address, &request, &|| false);
-        let (reply, link) = asked.map_err(Failure::unavailable)?;
-        let Opened { session, position, digest, description } = match reply {
+        let asked = self.groups.ask::<WorkerReply<OpenedSnapshot>>(address, &request, &|| false);
+        let (reply, link) = asked.map_err(WorkerFailure::unavailable)?;
+        let OpenedSnapshot { session, position, digest, description } = match reply {
             Ok(opened) => opened,
             Err(failure) => {
                 link.release();
@@ -264,7 +266,7 @@ impl ClusterSession {
     fn snapshots(
         &self,
         groups: &BTreeSet<GroupId>,
-    ) -> Vec<(GroupId, Result<Arc<RemoteSnapshot>, Failure>)> {
+    ) -> Vec<(GroupId, Result<Arc<RemoteSnapshot>, WorkerFailure>)> {
         let is_missing =
             |group: &GroupId| self.snapshots.get(group).is_some_and(|slot| slot.get().is_none());
         let missing: Vec<GroupId> = groups.iter().copied().filter(is_missing).collect();
@@ -283,8 +285,8 @@ impl ClusterSession {
             match opened {
                 Ok(remote) if self.is_current(&remote) => remotes.push(remote),
                 Ok(_) => return Err(self.interrupted(group, "its tables have changed".to_owned())),
-                Err(Failure::OtherMap) if self.attempt.is_first() => {
-                    return Err(self.interrupted(group, reason(Failure::OtherMap)));
+                Err(WorkerFailure::OtherMap) if self.attempt.is_first() => {
+                    return Err(self.interrupted(group, reason(WorkerFailure::OtherMap)));
                 }
                 Err(failure) if self.is_partial => {
                     self.diagnostics.report(self.unavailable(group, reason(failure)));
@@ -343,7 +345,7 @@ impl ClusterSession {
         let asked =
             self.groups.ask::<WorkerReply<(T, SessionNotes)>>(&remote.address, &request, &|| false);
         let (reply, link) =
-            asked.map_err(|error| self.failed(remote, Failure::unavailable(error)))?;
+            asked.map_err(|error| self.failed(remote, WorkerFailure::unavailable(error)))?;
         link.release();
         let (value, notes) = reply.map_err(|failure| self.failed(remote, failure))?;
         self.record_notes(remote, notes);
@@ -414,9 +416,9 @@ impl ClusterSession {
     }
 
     /// The error for a failed request. Unless the query is at fault, it allows another attempt.
-    pub(super) fn failed(&self, remote: &RemoteSnapshot, failure: Failure) -> StoreError {
+    pub(super) fn failed(&self, remote: &RemoteSnapshot, failure: WorkerFailure) -> StoreError {
         match failure {
-            Failure::Invalid(what) => StoreError::Option { option: "query", what },
+            WorkerFailure::Invalid(what) => StoreError::Option { option: "query", what },
             other => {
                 self.interrupted(remote.group, format!("{}: {}", remote.address, reason(other)))
             }
@@ -442,9 +444,9 @@ impl ClusterSession {
     }
 }
 
-fn reason(failure: Failure) -> String {
+fn reason(failure: WorkerFailure) -> String {
     match failure {
-        Failure::OtherMap => "it has another version of the shard map".to_owned(),
-        Failure::Unavailable(what) | Failure::Invalid(what) => what,
+        WorkerFailure::OtherMap => "it has another version of the shard map".to_owned(),
+        WorkerFailure::Unavailable(what) | WorkerFailure::Invalid(what) => what,
     }
 }
