@@ -25,16 +25,16 @@ build: setup-build ## build the tidewire binary (CYCLONE=no: without a C++ compi
 
 test: setup-build setup-test setup-wheel ## install what tests need and run them all
 	@deploy/announce-build.sh "$(TIDEWIRE)"
-	@deploy/test.sh
+	@.ci/test.sh
 
 release-check: setup-build setup-test setup-wheel ## run the release-only checks: installs by git URL, packages, the container, compatibility with earlier releases, long soak tests
-	@deploy/release-check.sh $(STEPS)
+	@.ci/release-check.sh $(STEPS)
 
-fuzz: setup-build ## fuzz each target for FOR seconds, 60 by default (deploy/fuzz.sh SECONDS TARGET for one)
-	@deploy/fuzz.sh $(FOR)
+fuzz: setup-build ## fuzz each target for FOR seconds, 60 by default (.ci/fuzz.sh SECONDS TARGET for one)
+	@.ci/fuzz.sh $(FOR)
 
 oracle: setup-build setup-test ## compare the recorder with its reference model for FOR, such as 30m, on fresh seeds (SEED=N repeats a run)
-	@TIDEWIRE_ORACLE_FOR=$(FOR) TIDEWIRE_ORACLE_SEED=$(or $(SEED),$(shell date +%s)) deploy/test.sh -p tidewire-server --profile oracle
+	@TIDEWIRE_ORACLE_FOR=$(FOR) TIDEWIRE_ORACLE_SEED=$(or $(SEED),$(shell date +%s)) .ci/test.sh -p tidewire-server --profile oracle
 
 differential: build setup-test ## compare generated SQL with DuckDB for FOR seconds, on fresh seeds (SEED=N repeats a run)
 	@$(TIDEWIRE_VENV)/bin/python tests/differential/run.py $(TIDEWIRE) --seconds $(FOR) --seed $(or $(SEED),$(shell date +%s))
@@ -48,7 +48,8 @@ day: build ## simulate a day of a plant in FOR seconds, and check that memory, d
 lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences, the workflow and the manual; warnings are errors
 	npm --prefix recorder/server/page run --silent check
 	$(TIDEWIRE_VENV)/bin/ruff check
-	$(TIDEWIRE_VENV)/bin/mypy --strict deploy
+	$(TIDEWIRE_VENV)/bin/mypy --strict tests/release
+	$(TIDEWIRE_VENV)/bin/mypy --strict tests/scripts
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/differential
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/guides
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../bench/src/python/*.py ../../examples/*/*.py
@@ -80,15 +81,15 @@ bench: build ## benchmark the bus against iceoryx2 and RustDDS, and the store ag
 	$(TIDEWIRE) bench store
 
 model: build ## record the demo's healthy plant and retrain the shipped models
-	deploy/train-demo-models.sh "$(TIDEWIRE)"
+	tests/scripts/train-demo-models.sh "$(TIDEWIRE)"
 
 skab-model: build ## train launch/models/skab.twm from the anomaly-free SKAB recording
-	deploy/train-skab-model.sh "$(TIDEWIRE)"
+	tests/scripts/train-skab-model.sh "$(TIDEWIRE)"
 
 screenshot: build setup-test ## run the demo, and capture docs/demo.png and docs/robot.png from the Rerun viewer and docs/page.png from the dashboard
-	deploy/screenshot.sh "$(TIDEWIRE)" docs/demo.png
-	deploy/robot-picture.sh "$(TIDEWIRE)" docs/robot.png
-	deploy/page-picture.sh "$(TIDEWIRE)" docs/page.png
+	tests/scripts/screenshot.sh "$(TIDEWIRE)" docs/demo.png
+	tests/scripts/robot-picture.sh "$(TIDEWIRE)" docs/robot.png
+	tests/scripts/page-picture.sh "$(TIDEWIRE)" docs/page.png
 
 package: build ## pack the binary, man pages, completions, launch files and a systemd unit into packages/ (.deb, .tar.gz)
 	@deploy/package.sh "$(TIDEWIRE)" packages

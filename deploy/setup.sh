@@ -196,7 +196,7 @@ test)
   fetch_model amazon/chronos-bolt-tiny model.safetensors 75068728d376d2bec670379eeef4bfb4d24c0cfe24d957451f8d19b447030a32
   # The Protobuf schema is checked with it.
   command -v protoc >/dev/null || install_packages protobuf-compiler
-  # deploy/release-check.sh makes a .deb and reads its manual pages.
+  # .ci/release-check.sh makes a .deb and reads its manual pages.
   command -v dpkg-shlibdeps >/dev/null || install_packages dpkg-dev
   command -v man >/dev/null || install_packages man-db
   # It also makes the root of the container.
@@ -213,7 +213,7 @@ test)
   python3 -c 'import os, sysconfig; assert os.path.exists(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null ||
     install_packages python3-dev
   for release in kilted jazzy; do
-    "$(dirname "${BASH_SOURCE[0]}")/ros.sh" $release "$venv/ros-$release"
+    "$(dirname "${BASH_SOURCE[0]}")/../.ci/ros.sh" $release "$venv/ros-$release"
   done
   # Try only once: a package that the system lacks now will still be missing on the next run.
   asked=$venv/.tidewire-packages-1

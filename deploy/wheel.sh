@@ -27,12 +27,12 @@ test)
   install() { "$tools/uv" pip install --quiet --python env "$@"; }
   # With only its declared dependencies.
   install "$wheel"
-  "$here/deploy/isolate.sh" env/bin/python "$here/examples/record/record.py" run1
+  "$here/.ci/isolate.sh" env/bin/python "$here/examples/record/record.py" run1
   env/bin/tidewire verify -d run1
   install -r "$here/tests/python/requirements.txt"
   cd "$here/tests/python"
   TIDEWIRE_WHEEL=$wheel TIDEWIRE_BUILT=${CARGO_TARGET_DIR:-$here/target}/demo \
-    timeout --foreground --verbose -k 10 900 "$here/deploy/isolate.sh" "$work/env/bin/pytest" --numprocesses 4 "${@:3}"
+    timeout --foreground --verbose -k 10 900 "$here/.ci/isolate.sh" "$work/env/bin/pytest" --numprocesses 4 "${@:3}"
   ;;
 *)
   echo "usage: deploy/wheel.sh build|test FOLDER" >&2

@@ -15,7 +15,7 @@ SOURCES = ROOT / "examples/own-type"
 CANNOT_ISOLATE = 77
 
 # The workspace has compiled oven.rs already. A real `cargo build` would compile all its dependencies a second time, which
-# deploy/release-check.sh does.
+# .ci/release-check.sh does.
 CARGO = f"""#!/bin/sh
 install -D {shlex.quote(str(BUILT / "examples/oven"))} target/debug/oven
 """

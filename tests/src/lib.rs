@@ -54,7 +54,7 @@ pub fn root() -> &'static Path {
 /// The `tidewire` binary of this build.
 ///
 /// # Panics
-/// It was not built: `deploy/test.sh` does that.
+/// It was not built: `.ci/test.sh` does that.
 pub fn binary() -> PathBuf {
     let mut path = std::env::current_exe().expect("a test knows its own path");
     // target/<profile>/deps/<test> -> target/<profile>/tidewire
@@ -63,7 +63,7 @@ pub fn binary() -> PathBuf {
         path.pop();
     }
     path.push("tidewire");
-    assert!(path.exists(), "{} is missing; run the tests with deploy/test.sh", path.display());
+    assert!(path.exists(), "{} is missing; run the tests with .ci/test.sh", path.display());
     path
 }
 

@@ -49,7 +49,7 @@ impl Namespace {
         Some(namespace)
     }
 
-    /// `deploy/isolate.sh` keeps the kernel from giving the ports of DDS to other sockets, but a new namespace starts without that.
+    /// `.ci/isolate.sh` keeps the kernel from giving the ports of DDS to other sockets, but a new namespace starts without that.
     fn inherit_reserved_ports(&self) {
         const SETTING: &str = "/proc/sys/net/ipv4/ip_local_reserved_ports";
         // The kernel answers only the first read of this file, so the buffer must hold all of it.

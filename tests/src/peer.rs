@@ -75,7 +75,7 @@ impl Peer {
         );
         let folder = root().join("tests/interop");
         let mut command = Command::new(python);
-        command.env("PYTHONPATH", root().join("deploy"));
+        command.env("PYTHONPATH", root().join("tests/scripts"));
         command.arg(folder.join(script)).current_dir(folder).env("PYTHONUNBUFFERED", "1");
         command
     }

@@ -51,7 +51,7 @@ pub use mutate::smoke;
 /// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// The name selects it on the command line of `deploy/fuzz.sh`.
+    /// The name selects it on the command line of `.ci/fuzz.sh`.
     pub name: &'static str,
     /// Runs the target on arbitrary bytes.
     ///

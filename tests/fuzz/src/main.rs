@@ -1,5 +1,5 @@
 //! Runs the target that `TIDEWIRE_FUZZ_TARGET` names under libFuzzer, which takes the command line.
-//! `deploy/fuzz.sh` builds and starts this program.
+//! `.ci/fuzz.sh` builds and starts this program.
 
 #![no_main]
 

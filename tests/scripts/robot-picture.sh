@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Records the rover of the tests from real ROS 2, and lets the Rerun viewer draw the recording.
-#   deploy/robot-picture.sh path/to/tidewire docs/robot.png
+#   tests/scripts/robot-picture.sh path/to/tidewire docs/robot.png
 set -euo pipefail
 tidewire=${1:?path of the tidewire binary}
-here=$(cd "$(dirname "$0")/.." && pwd)
+here=$(cd "$(dirname "$0")/../.." && pwd)
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 export ROS_DOMAIN_ID=37 ROS_LOG_DIR=$scratch ROS_AUTOMATIC_DISCOVERY_RANGE=LOCALHOST
@@ -11,4 +11,4 @@ export ROS_DOMAIN_ID=37 ROS_LOG_DIR=$scratch ROS_AUTOMATIC_DISCOVERY_RANGE=LOCAL
 echo "publish 1 40" | "${TIDEWIRE_VENV:-$HOME/.cache/tidewire/venv}/ros-kilted/bin/python" -B "$here/tests/interop/ros/nodes.py" rover >/dev/null
 wait $!
 "$tidewire" view "$scratch/rover" --save "$scratch/rover.rrd" >&2
-RRD=$scratch/rover.rrd "$here/deploy/screenshot.sh" "$tidewire" "${2:?path of the picture}"
+RRD=$scratch/rover.rrd "$here/tests/scripts/screenshot.sh" "$tidewire" "${2:?path of the picture}"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Fuzzes each target of tests/fuzz for some seconds: deploy/fuzz.sh [--quick] SECONDS [TARGET...]
+# Fuzzes each target of tests/fuzz for some seconds: .ci/fuzz.sh [--quick] SECONDS [TARGET...]
 #
 # By default every crate is built anew and instrumented, so that coverage also guides libFuzzer
 # through the decoders of dependencies, such as RustDDS. With --quick only our crates are, and the
@@ -50,7 +50,7 @@ instrument_all_crates() {
 print_wrapper() {
     echo '#!/usr/bin/env bash'
     echo "[[ \" \$* \" != *' codegen-units=1 '* ]] || set -- \"\$@\" $coverage"
-    cat deploy/test-rustc.sh
+    cat .ci/test-rustc.sh
 }
 
 instrument_our_crates() {

@@ -22,7 +22,7 @@ from engine import Container, Engine
 from image import run
 from recorders import DAY_NS, Api, CheckError, expect, logs_on_failure, say, until
 
-MANIFESTS = Path(__file__).parent.parent / "kubernetes"
+MANIFESTS = Path(__file__).parents[2] / "deploy/kubernetes"
 SECRETS = {("tidewire", "cluster"): "of the release check"}
 
 

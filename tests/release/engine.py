@@ -60,7 +60,7 @@ class Engine:
     """It changes the network and the mounts of this process, which needs its own namespaces."""
 
     def __init__(self, image: Path, work: Path) -> None:
-        expect(os.getpid() == 1, "run it through deploy/release-check.sh, in namespaces of its own")
+        expect(os.getpid() == 1, "run it through .ci/release-check.sh, in namespaces of its own")
         self.root, self.work = image / "root", work
         self.config = json.loads((image / "config.json").read_text())
         self.names: dict[str, str] = {}

@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
 # Runs the tests, after `make test` has installed what they need.
-#   deploy/test.sh                  all of them
-#   deploy/test.sh ARGUMENT...      those that these arguments of `cargo nextest run` select: -p tidewire-store crash::
+#   .ci/test.sh                  all of them
+#   .ci/test.sh ARGUMENT...      those that these arguments of `cargo nextest run` select: -p tidewire-store crash::
 # With TIDEWIRE_LINT set, the full run includes `make lint`, on the CPU time that the tests leave.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-source deploy/stage.sh
+source .ci/stage.sh
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$HOME/.cache/tidewire/target}
 export TIDEWIRE_VENV=${TIDEWIRE_VENV:-$HOME/.cache/tidewire/venv}
 export PATH=$PATH:$TIDEWIRE_VENV/bin
 
 # Cargo keys builds by the wrapper's path, so the path is derived from its content and not from the checkout.
-RUSTC_WORKSPACE_WRAPPER=$CARGO_TARGET_DIR/test-rustc-$(sha256sum deploy/test-rustc.sh | cut -c1-8)
+RUSTC_WORKSPACE_WRAPPER=$CARGO_TARGET_DIR/test-rustc-$(sha256sum .ci/test-rustc.sh | cut -c1-8)
 export RUSTC_WORKSPACE_WRAPPER
-[[ -e $RUSTC_WORKSPACE_WRAPPER ]] || install -D deploy/test-rustc.sh "$RUSTC_WORKSPACE_WRAPPER"
+[[ -e $RUSTC_WORKSPACE_WRAPPER ]] || install -D .ci/test-rustc.sh "$RUSTC_WORKSPACE_WRAPPER"
 # The binary of `make build` is back in its place afterwards.
 binary=$CARGO_TARGET_DIR/demo/tidewire
 ln -f "$binary" "$binary.kept" 2>/dev/null || true
@@ -28,7 +28,7 @@ trap clean_up EXIT
 # NumPy's threads spin in every Python peer.
 export OPENBLAS_NUM_THREADS=1
 
-runner=(--config "target.'cfg(unix)'.runner='$PWD/deploy/isolate.sh'")
+runner=(--config "target.'cfg(unix)'.runner='$PWD/.ci/isolate.sh'")
 nextest() { cargo nextest run --config-file .ci/nextest.toml "${runner[@]}" "$@"; }
 # Tests have no network to fetch these programs' crates.
 neighbours() { for example in rustdds cyclonedds-rs; do deploy/example.sh $example >/dev/null; done; }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the demo and takes a screenshot of a board in the dashboard.
-#   deploy/page-picture.sh path/to/tidewire docs/page.png
+#   tests/scripts/page-picture.sh path/to/tidewire docs/page.png
 set -euo pipefail
 tidewire=${1:?path of the tidewire binary}
 picture=$(realpath -m "${2:?path of the picture}")

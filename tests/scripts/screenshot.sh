@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the demo, then lets the native Rerun viewer render it headless (Mesa's software Vulkan).
-#   deploy/screenshot.sh path/to/tidewire docs/demo.png [ARGUMENT:=VALUE...]
+#   tests/scripts/screenshot.sh path/to/tidewire docs/demo.png [ARGUMENT:=VALUE...]
 # LAUNCH_FILE names another launch file than the demo's, and RRD a file to draw instead.
 set -euo pipefail
 tidewire=${1:?path of the tidewire binary}

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how fast `tidewire ingress` takes messages from mosquitto, beside mosquitto_sub.
 
-    deploy/isolate.sh deploy/mqtt-rate.py target/release/tidewire
+    .ci/isolate.sh tests/scripts/mqtt-rate.py target/release/tidewire
 
 A publisher sends small JSON messages as fast as the broker reads them. The clock stops when the subscriber has the last one. The
 ingress runs with a recorder, which must end up with every row. The subscribers take turns, each with a new broker on loopback.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Trains launch/models/skab.twm: records SKAB's anomaly-free run, then `tidewire train`.
-#   deploy/train-skab-model.sh path/to/tidewire [FOLDER WITH skab/]
+#   tests/scripts/train-skab-model.sh path/to/tidewire [FOLDER WITH skab/]
 set -euo pipefail
 tidewire=${1:?path of the tidewire binary}
 data=${2:-${TIDEWIRE_DATA:-.}}

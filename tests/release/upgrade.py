@@ -115,7 +115,7 @@ def upgrade(work: Path, old: Path, new: Path, recorders: list[Recorder], writer:
 
 def main(old: Path, new: Path, work: Path) -> None:
     """Runs the check."""
-    expect(os.getpid() == 1, "run it through deploy/release-check.sh, in namespaces of its own")
+    expect(os.getpid() == 1, "run it through .ci/release-check.sh, in namespaces of its own")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with logs_on_failure(work), ThreadPoolExecutor() as threads:
         recorders = [Recorder(work, 1, old)]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Trains the models the demo ships: records the demo's sites without faults, then `tidewire train`.
-#   deploy/train-demo-models.sh path/to/tidewire [SECONDS]
+#   tests/scripts/train-demo-models.sh path/to/tidewire [SECONDS]
 set -euo pipefail
 tidewire=${1:?path of the tidewire binary}
 seconds=${2:-120}

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Release-only checks: Tidewire as installed without a checkout, and the long soak tests. `make release-check` installs the
 # prerequisites. Steps that install by git URL use the last commit.
-#   deploy/release-check.sh [STEP...]    of: program installed packages container wheel without_cyclone released upgrade released_tests
+#   .ci/release-check.sh [STEP...]    of: program installed packages container wheel without_cyclone released upgrade released_tests
 #                                        tutorial soaks [default: all]
 # TIDEWIRE_BINARY names a binary that `container` and `upgrade` take instead of building one. Both need root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 here=$PWD
-source deploy/stage.sh
+source .ci/stage.sh
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/tidewire
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target}
 # The commits of all releases, oldest first.
@@ -23,7 +23,7 @@ fail() {
   exit 1
 }
 build() { cargo build --locked --profile demo -p tidewire "$@"; }
-demo() { (cd "$work" && "$here/deploy/isolate.sh" "$@" demo --for 5s view:=false </dev/null); }
+demo() { (cd "$work" && "$here/.ci/isolate.sh" "$@" demo --for 5s view:=false </dev/null); }
 # Debug assertions enable Rust's checks of unsafe code, which put this message into the binary.
 no_assertions() { [[ $(grep -ca 'unsafe precondition(s) violated' "$1") == 0 ]] || fail "$1 has debug assertions"; }
 # Sets $ready to TIDEWIRE_BINARY, or to a binary built now.
@@ -32,8 +32,8 @@ ready_binary() {
   ready=$(realpath "${TIDEWIRE_BINARY:-$binary}")
 }
 python=${TIDEWIRE_VENV:-$cache/venv}/bin/python
-# Runs a script of deploy/checks without a network. Its processes and mounts end with it.
-check() { timeout 30m unshare --net --pid --fork --kill-child --mount-proc "$python" -B "deploy/checks/$1" "${@:2}"; }
+# Runs a script of tests/release without a network. Its processes and mounts end with it.
+check() { timeout 30m unshare --net --pid --fork --kill-child --mount-proc "$python" -B "tests/release/$1" "${@:2}"; }
 
 # A program that depends on tidewire-bus by its git URL.
 program() {
@@ -45,7 +45,7 @@ program() {
     # Reuse the dependencies already built for the programs of examples/.
     export CARGO_TARGET_DIR=$cache/examples
     cargo build --quiet
-    "$here/deploy/isolate.sh" cargo run --quiet --offline -- 97 | tee "$work/printed"
+    "$here/.ci/isolate.sh" cargo run --quiet --offline -- 97 | tee "$work/printed"
     grep -qx 'crane3 13.9 m 4.2 t' "$work/printed"
     cargo tree --prefix none >"$work/tree"
     ! grep -E '^(arrow|datafusion|burn|rerun|zenoh|heed|cyclors) ' "$work/tree" ||
@@ -88,7 +88,7 @@ packages() {
 container() {
   ready_binary
   deploy/package.sh "$ready" "$work/packages"
-  unshare --mount "$python" -B deploy/checks/image.py deploy/Containerfile "$work/packages" "$cache" "$work/image"
+  unshare --mount "$python" -B tests/release/image.py deploy/Containerfile "$work/packages" "$cache" "$work/image"
   check container.py "$work/image" "$work/pods"
 }
 
@@ -97,7 +97,7 @@ wheel() {
   python3 -m zipfile -e packages/tidewire-*.whl "$work/wheel"
   no_assertions "$work"/wheel/tidewire/_native*.so
   # The tests run the Rust examples beside their twins.
-  deploy/test.sh --no-run
+  .ci/test.sh --no-run
   deploy/wheel.sh test packages
 }
 
@@ -110,7 +110,7 @@ without_cyclone() {
   code=0
   "$binary" topic list --dds cyclone 2>"$work/printed" || code=$?
   [[ $code == 2 ]] && grep -q 'no cyclone backend.*--features cyclone' "$work/printed" || fail "--dds cyclone: $(cat "$work/printed")"
-  deploy/test.sh -p tidewire-bus security::
+  .ci/test.sh -p tidewire-bus security::
   build
 }
 
@@ -129,8 +129,8 @@ released_binary() {
 released() {
   for release in "${RELEASES[@]}"; do
     released_binary "$release"
-    CI=true TIDEWIRE_RELEASED=$old deploy/test.sh releases:: a_durable_bridge_of_the_last_release
-    CI=true TIDEWIRE_CLUSTER_FROM=$old TIDEWIRE_CLUSTER_SECONDS=90 deploy/test.sh -E 'package(tidewire-tests) & test(/^cluster::/)'
+    CI=true TIDEWIRE_RELEASED=$old .ci/test.sh releases:: a_durable_bridge_of_the_last_release
+    CI=true TIDEWIRE_CLUSTER_FROM=$old TIDEWIRE_CLUSTER_SECONDS=90 .ci/test.sh -E 'package(tidewire-tests) & test(/^cluster::/)'
   done
 }
 
@@ -179,16 +179,16 @@ tests_of_release() {
       sed -i 's/times.contains(time) && \*\*value/times.contains(*time) \&\& **value/' recorder/influxql/tests/support/memory.rs
     cargo check --quiet --locked --profile demo --workspace --examples
     # Another wrapper keeps these artifacts apart from those of the checkout.
-    echo "# $release" >>deploy/test-rustc.sh
+    echo "# $release" >>.ci/test-rustc.sh
     outdated=$(sed -E '/^#/d; s/^(\S+) (\S+) .*/| (binary_id(=\1) \& test(=\2))/' "$outdated_list" | tr -d '\n')
-    deploy/test.sh "${crates[@]}" --test '*' -E "all() - (none() $outdated)"
+    .ci/test.sh "${crates[@]}" --test '*' -E "all() - (none() $outdated)"
   )
 }
 
 soaks() {
   build -p tidewire-soak
-  deploy/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" --for 180
-  deploy/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" day
+  .ci/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" --for 180
+  .ci/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" day
 }
 
 (($#)) || set -- program tutorial installed packages container wheel without_cyclone released upgrade released_tests soaks
