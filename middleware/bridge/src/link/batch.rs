@@ -13,7 +13,7 @@ use bytes::{Buf, Bytes};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::log::entry::{self, Entry};
+use crate::log::entry::{self, LogEntry};
 use crate::log::topic::{FeedMeta, WriterList};
 use crate::log::varint::{put_bytes, take_bytes};
 
@@ -32,7 +32,7 @@ pub struct Batch {
     pub meta: Option<FeedMeta>,
     /// The feed's writers, if they have changed.
     pub writers: Option<WriterList>,
-    pub entries: Vec<Entry>,
+    pub entries: Vec<LogEntry>,
 }
 
 impl Batch {

@@ -29,12 +29,12 @@ const MEMORY_OVERHEAD_BYTES: usize = 400;
 
 /// A sample with the number that its origin site gave it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct LogEntry {
     pub number: u64,
     pub sample: Sample,
 }
 
-impl Entry {
+impl LogEntry {
     /// The approximate encoded size.
     pub fn size(&self) -> usize {
         self.sample.payload.len() + ENCODED_OVERHEAD_BYTES
@@ -47,7 +47,7 @@ pub struct StoredEntry {
     pub index: u64,
     /// When it was appended, in ns since 1970.
     pub appended_at: i64,
-    pub entry: Entry,
+    pub entry: LogEntry,
 }
 
 impl StoredEntry {
@@ -86,18 +86,18 @@ fn zero_info() -> SampleInfo {
 }
 
 /// The bytes that [`put`] rarely exceeds, with some to spare for a header.
-pub fn capacity_for(entries: &[Entry]) -> usize {
+pub fn capacity_for(entries: &[LogEntry]) -> usize {
     const SPARE_BYTES: usize = 128;
-    let size = |entry: &Entry| entry.size() + size_of::<KeyHash>() + 4;
+    let size = |entry: &LogEntry| entry.size() + size_of::<KeyHash>() + 4;
     entries.iter().map(size).sum::<usize>() + SPARE_BYTES
 }
 
 /// Appends the encoding of entries to `out`.
-pub fn put<'e>(out: &mut Vec<u8>, entries: impl IntoIterator<Item = &'e Entry>) {
+pub fn put<'e>(out: &mut Vec<u8>, entries: impl IntoIterator<Item = &'e LogEntry>) {
     let initial_info = zero_info();
     let mut previous_info = &initial_info;
     let mut previous_fields = [0; 4];
-    for Entry { number, sample: Sample { info, payload } } in entries {
+    for LogEntry { number, sample: Sample { info, payload } } in entries {
         let flag_if = |differs: bool, flag: u8| if differs { flag } else { 0 };
         let flags = flag_if(info.writer != previous_info.writer, HAS_WRITER)
             | flag_if(info.key != previous_info.key, HAS_KEY)
@@ -126,7 +126,7 @@ pub fn put<'e>(out: &mut Vec<u8>, entries: impl IntoIterator<Item = &'e Entry>) 
 }
 
 /// Decodes what [`put`] wrote; `None` if the bytes are malformed.
-pub fn take(mut bytes: Bytes) -> Option<Vec<Entry>> {
+pub fn take(mut bytes: Bytes) -> Option<Vec<LogEntry>> {
     let mut entries = Vec::new();
     // These two carry over from each entry to the next.
     let mut info = zero_info();
@@ -156,7 +156,7 @@ pub fn take(mut bytes: Bytes) -> Option<Vec<Entry>> {
             info.point = std::str::from_utf8(&take_bytes(&mut bytes)?).ok()?.into();
         }
         let sample = Sample { info: info.clone(), payload: take_bytes(&mut bytes)? };
-        entries.push(Entry { number, sample });
+        entries.push(LogEntry { number, sample });
     }
     Some(entries)
 }
@@ -179,7 +179,7 @@ mod tests {
             ..odd.info
         };
         let entries = [(5, sample(1, 4)), (u64::MAX, odd), (0, sample(0, 0)), (1, sample(0, 64))];
-        let entries = entries.map(|(number, sample)| Entry { number, sample });
+        let entries = entries.map(|(number, sample)| LogEntry { number, sample });
         let mut bytes = Vec::new();
         put(&mut bytes, &entries);
         let bytes = Bytes::from(bytes);

@@ -23,7 +23,7 @@ use super::checkpoint::{Checkpoint, WriterProgress};
 use super::disk::cursor::DiskCursor;
 use super::disk::segments::{DiskLog, Segment};
 use super::disk::{FEED_FILE, load, save};
-use super::entry::{Entry, StoredEntry};
+use super::entry::{LogEntry, StoredEntry};
 use super::history::FeedHistory;
 use super::memory::{HistoryBudget, MemoryLog};
 use super::topic::{FeedMeta, FeedSource, UPLOADS, WriterList};
@@ -134,7 +134,7 @@ impl Feed {
                 checkpoint = load(&dir.join(CHECKPOINT_FILE))?.unwrap_or_default();
                 writers = load(&dir.join(WRITERS_FILE))?.unwrap_or_default();
                 let until = checkpoint.until;
-                let mut on_recovered = |entry: &Entry| {
+                let mut on_recovered = |entry: &LogEntry| {
                     add_to_checkpoint(&mut checkpoint, entry, &meta, treatment.is_own)
                 };
                 let log = DiskLog::open(dir, segment_bytes, until, &mut on_recovered)?;
@@ -179,7 +179,7 @@ impl Feed {
         let checkpoint = self.checkpoint.lock();
         let numbered = (checkpoint.next..).zip(samples.drain(..));
         let mut entries: Vec<_> =
-            numbered.map(|(number, sample)| Entry { number, sample }).collect();
+            numbered.map(|(number, sample)| LogEntry { number, sample }).collect();
 
         let outcome = self.append(checkpoint, &mut entries);
         samples.extend(entries.into_iter().map(|entry| entry.sample));
@@ -187,7 +187,7 @@ impl Feed {
     }
 
     /// Appends those entries of another site that have not come before, by any route.
-    pub fn append_received(&self, mut entries: Vec<Entry>) -> Result<(), Error> {
+    pub fn append_received(&self, mut entries: Vec<LogEntry>) -> Result<(), Error> {
         let mut checkpoint = self.checkpoint.lock();
         entries.retain(|entry| !checkpoint.numbers.contains(entry.number));
         if self.meta.source == FeedSource::Memory {
@@ -206,7 +206,7 @@ impl Feed {
 
     /// Counts the numbers that the origin's log in memory has skipped. It sends in order, so they
     /// will never come.
-    fn close_gaps(&self, checkpoint: &mut Checkpoint, entries: &[Entry]) {
+    fn close_gaps(&self, checkpoint: &mut Checkpoint, entries: &[LogEntry]) {
         let mut expected = checkpoint.next;
         for entry in entries {
             let gap = entry.number.saturating_sub(expected);
@@ -226,11 +226,11 @@ impl Feed {
     fn append(
         &self,
         mut checkpoint: MutexGuard<'_, Checkpoint>,
-        entries: &mut Vec<Entry>,
+        entries: &mut Vec<LogEntry>,
     ) -> Result<(), Error> {
         let offered = entries.len();
         let mut on_appended =
-            |entry: &Entry| add_to_checkpoint(&mut checkpoint, entry, &self.meta, self.is_own);
+            |entry: &LogEntry| add_to_checkpoint(&mut checkpoint, entry, &self.meta, self.is_own);
         let outcome = self.log.append(entries, &mut on_appended);
         drop(checkpoint);
         if entries.len() < offered {
@@ -455,7 +455,7 @@ fn is_numbered_here(meta: &FeedMeta, is_own: bool) -> bool {
 }
 
 /// Makes the checkpoint cover an entry that is in the log.
-fn add_to_checkpoint(checkpoint: &mut Checkpoint, entry: &Entry, meta: &FeedMeta, is_own: bool) {
+fn add_to_checkpoint(checkpoint: &mut Checkpoint, entry: &LogEntry, meta: &FeedMeta, is_own: bool) {
     let next_number = entry.number.saturating_add(1);
     if is_numbered_here(meta, is_own) {
         checkpoint.next = checkpoint.next.max(next_number);

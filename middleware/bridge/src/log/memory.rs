@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tidewire_bus::now_ns;
 use tidewire_memory::Charge;
 
-use super::entry::{Entry, StoredEntry};
+use super::entry::{LogEntry, StoredEntry};
 use super::history::FeedHistory;
 use super::topic::{Topic, WriterList};
 
@@ -92,7 +92,7 @@ impl MemoryLog {
         (self.entries.lock().history.bytes() + self.backlog_bytes()) as u64
     }
 
-    pub fn append(&self, new_entries: impl ExactSizeIterator<Item = Entry>) {
+    pub fn append(&self, new_entries: impl ExactSizeIterator<Item = LogEntry>) {
         let appended_at = now_ns();
         let mut entries = self.entries.lock();
         let first = self.next_index();

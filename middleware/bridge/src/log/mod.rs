@@ -27,7 +27,7 @@ use std::ops::Range;
 
 use disk::cursor::DiskCursor;
 use disk::segments::DiskLog;
-use entry::{Entry, StoredEntry};
+use entry::{LogEntry, StoredEntry};
 use memory::MemoryLog;
 
 use crate::Error;
@@ -76,8 +76,8 @@ impl Log {
     /// in `entries`.
     pub fn append(
         &self,
-        entries: &mut Vec<Entry>,
-        on_appended: &mut impl FnMut(&Entry),
+        entries: &mut Vec<LogEntry>,
+        on_appended: &mut impl FnMut(&LogEntry),
     ) -> Result<(), Error> {
         match self {
             Self::Memory(log) => {

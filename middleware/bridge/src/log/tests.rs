@@ -9,7 +9,7 @@ use tidewire_idl::{Guid, InstanceState};
 use tidewire_qos::Qos;
 
 use super::Cursor;
-use super::entry::Entry;
+use super::entry::LogEntry;
 use super::feed::{Feed, FeedStorage, FeedTreatment};
 use super::memory::HistoryBudget;
 use super::store::LogStore;
@@ -51,12 +51,12 @@ fn latched() -> Qos {
 }
 
 /// An entry of the first instance. Its number is also its writer's sequence number and its time.
-fn of_writer(writer: u8, number: u64) -> Entry {
+fn of_writer(writer: u8, number: u64) -> LogEntry {
     let mut sample = sample(1, 4);
     sample.info.writer = Guid([writer; 16]);
     sample.info.sequence = number;
     sample.info.source_time = number as i64;
-    Entry { number, sample }
+    LogEntry { number, sample }
 }
 
 /// Opens a feed on disk, each segment of which takes ten entries of [`add`].
@@ -68,7 +68,7 @@ fn open(dir: &Path, qos: Qos) -> Feed {
 /// Receives entries of three instances in turn, each in a frame of its own.
 fn add(feed: &Feed, numbers: impl IntoIterator<Item = u64>) {
     for number in numbers {
-        feed.append_received(vec![Entry { number, sample: sample(number as u8 % 3 + 1, 100) }])
+        feed.append_received(vec![LogEntry { number, sample: sample(number as u8 % 3 + 1, 100) }])
             .unwrap();
     }
 }
@@ -185,7 +185,7 @@ fn the_last_samples_of_each_instance_outlive_their_segments() {
     add(&feed, 0..40);
     let mut end = sample(3, 4);
     end.info.state = InstanceState::Unregistered;
-    feed.append_received(vec![Entry { number: 40, sample: end }]).unwrap();
+    feed.append_received(vec![LogEntry { number: 40, sample: end }]).unwrap();
     feed.remove_segments(41, true, true).unwrap();
     assert_eq!(segments(dir.path()).len(), 1);
     drop(feed);
@@ -291,7 +291,7 @@ fn the_history_takes_over_a_backlog_only_as_far_as_nothing_awaited_is_replaced()
 #[test]
 fn the_history_in_memory_keeps_to_its_budget() {
     let feed = in_memory(latched(), 1);
-    let large = |number| Entry { number, sample: sample(number as u8, 300 << 10) };
+    let large = |number| LogEntry { number, sample: sample(number as u8, 300 << 10) };
     feed.append_received((1..=10).map(large).collect()).unwrap();
     trim_memory(&feed, 9);
     assert_eq!(numbers(&feed, &mut Cursor::new(0)), [7, 8, 9, 10]);
@@ -306,7 +306,7 @@ fn what_a_log_in_memory_has_dropped_is_counted_and_its_repeated_history_is_not_t
 
     let feed = in_memory(latched(), 1);
     feed.append_received(vec![of_writer(1, 1)]).unwrap();
-    feed.append_received(vec![Entry { number: 900, ..of_writer(1, 1) }, of_writer(1, 901)])
+    feed.append_received(vec![LogEntry { number: 900, ..of_writer(1, 1) }, of_writer(1, 901)])
         .unwrap();
     assert_eq!(numbers(&feed, &mut Cursor::new(0)), [1, 901]);
 }
@@ -316,7 +316,8 @@ fn samples_with_unknown_keys_do_not_replace_each_other() {
     let dir = tempfile::tempdir().unwrap();
     let feed =
         open(dir.path(), Qos { history: tidewire_qos::History::KeepLast(1), ..Qos::event() });
-    let mut entries: Vec<_> = (0..5).map(|number| Entry { number, sample: sample(0, 4) }).collect();
+    let mut entries: Vec<_> =
+        (0..5).map(|number| LogEntry { number, sample: sample(0, 4) }).collect();
     entries[3].sample.info.state = InstanceState::Unregistered;
     feed.append_received(entries).unwrap();
     feed.remove_segments(5, true, true).unwrap();

@@ -10,7 +10,7 @@
 use bytes::{Buf, Bytes};
 use tidewire_log::Layout;
 
-use crate::log::entry::{self, Entry};
+use crate::log::entry::{self, LogEntry};
 use crate::log::varint::{put_varint, take_varint};
 
 /// The length counts only the entries, and not the 16 bytes of index and time.
@@ -26,7 +26,7 @@ const MAX_LZ4_RATIO: usize = 256;
 const SKIPPED_FRAMES: u32 = 32;
 
 /// Appends an uncompressed frame to `out`. `appended_at` is in ns since 1970.
-pub fn put(out: &mut Vec<u8>, first_index: u64, appended_at: i64, entries: &[Entry]) {
+pub fn put(out: &mut Vec<u8>, first_index: u64, appended_at: i64, entries: &[LogEntry]) {
     put_with(out, first_index, appended_at, |out| entry::put(out, entries));
 }
 
@@ -44,7 +44,7 @@ fn put_with(
 }
 
 /// The entries of a frame, from what follows its index and time. `None` if they are malformed.
-pub fn take_entries(mut bytes: Bytes) -> Option<Vec<Entry>> {
+pub fn take_entries(mut bytes: Bytes) -> Option<Vec<LogEntry>> {
     if bytes.first() != Some(&LZ4) {
         return entry::take(bytes);
     }
@@ -71,7 +71,7 @@ impl Compressor {
         out: &mut Vec<u8>,
         first_index: u64,
         appended_at: i64,
-        entries: &[Entry],
+        entries: &[LogEntry],
     ) {
         if self.frames_to_skip > 0 {
             self.frames_to_skip -= 1;
@@ -108,7 +108,7 @@ mod tests {
         let mut noisy = sample(1, 0);
         noisy.payload = (0..2_000).flat_map(|_| crate::log::random_id().to_le_bytes()).collect();
         for (sample, is_compressed) in [(sample(1, 1 << 20), true), (noisy, false)] {
-            let entries = [Entry { number: 7, sample }];
+            let entries = [LogEntry { number: 7, sample }];
             let mut frame = Vec::new();
             Compressor::default().put(&mut frame, 3, 4, &entries);
             assert_eq!(frame.len() < entries[0].size() / 2, is_compressed);

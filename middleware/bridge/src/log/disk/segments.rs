@@ -24,7 +24,7 @@ use super::cursor::DiskCursor;
 use super::frame::{self, Compressor};
 use super::tail::Tail;
 use crate::Error;
-use crate::log::entry::{self, Entry, StoredEntry};
+use crate::log::entry::{self, LogEntry, StoredEntry};
 
 /// Frames are compressed once this much waits for a sync, which comes ten times a second. At such
 /// rates the disk is the bottleneck, and at lower ones compression would only add latency.
@@ -97,7 +97,7 @@ struct DiskLogState {
 
 impl DiskLogState {
     /// Encodes entries as frames, which are compressed while the log is busy.
-    fn encode(&mut self, entries: &[Entry], first_index: u64, now: i64) -> Vec<u8> {
+    fn encode(&mut self, entries: &[LogEntry], first_index: u64, now: i64) -> Vec<u8> {
         let is_busy = self.bytes_since_sync > BUSY_BYTES || self.bytes_of_last_sync > BUSY_BYTES;
         let plain_bytes = entry::capacity_for(entries);
         self.bytes_since_sync += plain_bytes;
@@ -141,7 +141,7 @@ impl DiskLog {
         dir: &Path,
         segment_bytes: u64,
         checkpoint: u64,
-        on_recovered: &mut dyn FnMut(&Entry),
+        on_recovered: &mut dyn FnMut(&LogEntry),
     ) -> Result<Self, Error> {
         let files = Segments::new(dir, "log");
         let mut found = Vec::new();
@@ -195,7 +195,7 @@ impl DiskLog {
 
     /// Appends as many leading entries as fill a segment, and returns their number; or none on an
     /// error. They survive this process at once, and a power failure after [`Self::sync`].
-    pub fn append(&self, entries: &[Entry]) -> Result<usize, Error> {
+    pub fn append(&self, entries: &[LogEntry]) -> Result<usize, Error> {
         let mut state = self.state.lock();
         let next = self.next_index();
         let now = now_ns();
@@ -423,7 +423,7 @@ impl Segment {
 fn recover(
     segments: &[Arc<Segment>],
     checkpoint: u64,
-    on_recovered: &mut dyn FnMut(&Entry),
+    on_recovered: &mut dyn FnMut(&LogEntry),
 ) -> Result<u64, Error> {
     let covered = segments.partition_point(|segment| segment.first <= checkpoint).saturating_sub(1);
     let mut next = checkpoint;
@@ -462,7 +462,7 @@ fn remove_files(segments: &[Arc<Segment>]) -> Result<(), Error> {
 }
 
 /// How many leading entries it takes to fill `bytes`. The last of them may reach beyond that.
-fn count_to_fill(entries: &[Entry], bytes: usize) -> usize {
+fn count_to_fill(entries: &[LogEntry], bytes: usize) -> usize {
     let mut size = 0;
     for (count, entry) in entries.iter().enumerate() {
         if size >= bytes {
