@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::common::*;
 use tidewire_bus::Transports;
 use tidewire_qos::Qos;
-use tidewire_qos::policy::{History, Reliability};
+use tidewire_qos::policy::Reliability;
 
 fn burst(transports: Transports) {
     const COUNT: u32 = 20_000;

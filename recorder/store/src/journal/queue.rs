@@ -1,9 +1,9 @@
 //! Assigns the journal's sequence numbers (*seqs*), and collects records for the next group commit.
 //!
-//! Writers push records under the engine's lock. The commit thread takes them as one [`CommitBatch`], and
-//! writes it behind a *mark*, a record that says which seqs were on disk before. Under heavy load a
-//! batch of samples may *bypass* the journal: the seal thread then writes it straight to a sample
-//! file.
+//! Writers push records under the engine's lock. The commit thread takes them as one
+//! [`CommitBatch`], and writes it behind a *mark*, a record that says which seqs were on disk
+//! before. Under heavy load a batch of samples may *bypass* the journal: the seal thread then
+//! writes it straight to a sample file.
 
 use std::borrow::Cow;
 use std::time::Instant;

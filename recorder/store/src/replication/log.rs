@@ -30,7 +30,8 @@ pub trait ReplicatedLog: Debug + Send + Sync {
         key: Option<IdempotencyKey>,
     ) -> Result<WriteOutcome, StoreError>;
 
-    /// Encodes a batch and commits it as [`Self::commit_rows`] does. A sharded cluster splits it first.
+    /// Encodes a batch and commits it as [`Self::commit_rows`] does. A sharded cluster splits it
+    /// first.
     fn commit_batch(
         &self,
         batch: Batch,

@@ -95,7 +95,8 @@ impl HiddenColumns {
 }
 
 impl TableView {
-    /// A field or a hidden column, by its index in [`ReadRequest::fields`](super::ReadRequest::fields).
+    /// A field or a hidden column, by its index in
+    /// [`ReadRequest::fields`](super::ReadRequest::fields).
     pub fn field(&self, index: usize) -> &Field {
         self.fields
             .get(index)
