@@ -97,6 +97,18 @@ struct SessionEvaluator {
 }
 
 impl SessionEvaluator {
+    /// Whether two neighbouring rows belong together. A row without a time is in no session.
+    fn share_session(&self, time: Option<i64>, next: Option<i64>) -> bool {
+        time.zip(next).is_some_and(|(time, next)| time.abs_diff(next) < self.gap.unsigned_abs())
+    }
+
+    /// The earliest time of a complete session, whose rows may also be in descending order.
+    fn start_of(&self, session: &[Option<i64>]) -> Option<i64> {
+        let first = *session.iter().flatten().min()?;
+        let last = *session.iter().flatten().max()?;
+        self.is_complete(first, last).then_some(first)
+    }
+
     /// Whether no row outside the range that is read can belong to the session of these times.
     fn is_complete(&self, first: i64, last: i64) -> bool {
         let Some(range) = &self.read_range else { return true };
@@ -111,16 +123,37 @@ impl PartitionEvaluator for SessionEvaluator {
     fn evaluate_all(&mut self, columns: &[ArrayRef], _: usize) -> Result<ArrayRef> {
         let times = cast(&columns[0], &time_type())?;
         let times = times.as_primitive::<TimestampNanosecondType>();
-        let times: Vec<i64> = times.iter().map(Option::unwrap_or_default).collect();
+        let times: Vec<Option<i64>> = times.iter().collect();
 
         let mut starts = Vec::with_capacity(times.len());
-        for session in times.chunk_by(|time, next| next.saturating_sub(*time) < self.gap) {
-            let first = session[0];
-            let last = session[session.len() - 1];
-            let start = self.is_complete(first, last).then_some(first);
+        for session in times.chunk_by(|time, next| self.share_session(*time, *next)) {
+            let start = self.start_of(session);
             starts.extend(std::iter::repeat_n(start, session.len()));
         }
         let starts: TimestampNanosecondArray = starts.into_iter().collect();
         Ok(Arc::new(starts.with_data_type(time_type())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn starts(times: &[Option<i64>]) -> Vec<Option<i64>> {
+        let column = TimestampNanosecondArray::from(times.to_vec());
+        let mut evaluator = SessionEvaluator { gap: 5, read_range: None };
+        let starts = evaluator.evaluate_all(&[Arc::new(column)], times.len()).unwrap();
+        starts.as_primitive::<TimestampNanosecondType>().iter().collect()
+    }
+
+    #[test]
+    fn a_row_without_a_time_is_in_no_session() {
+        assert_eq!(starts(&[Some(1), Some(2), None]), [Some(1), Some(1), None]);
+        assert_eq!(starts(&[None, Some(1), Some(2)]), [None, Some(1), Some(1)]);
+    }
+
+    #[test]
+    fn descending_rows_have_the_same_sessions() {
+        assert_eq!(starts(&[Some(7), Some(2), Some(1)]), [Some(7), Some(1), Some(1)]);
     }
 }
