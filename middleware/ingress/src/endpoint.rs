@@ -79,6 +79,8 @@ enum TransportError<'a> {
     NoPath,
     #[error("a socket's path has at most {MAX_PATH_BYTES} bytes")]
     InvalidPath,
+    #[error("this transport takes no user name or password")]
+    Credentials,
     #[error("`{0}` is not an IPv4 address and port")]
     InvalidAddress(&'a str),
 }
@@ -88,6 +90,7 @@ fn parse_transport(url: &str) -> Result<Transport, TransportError<'_>> {
     match scheme {
         "unix" => parse_socket_path(address).map(Transport::Unix),
         "unixpacket" => parse_socket_path(address).map(Transport::UnixPacket),
+        "udp" if address.contains('@') => Err(TransportError::Credentials),
         "udp" => {
             address.parse().map(Transport::Udp).map_err(|_| TransportError::InvalidAddress(address))
         }
@@ -142,9 +145,11 @@ mod tests {
             ("udp://localhost:1", "not an IPv4 address"),
             ("udp://[::1]:1", "not an IPv4 address"),
             ("udp://1.2.3.4", "not an IPv4 address"),
+            ("udp://user:hunter2@1.2.3.4:1", "no user name or password"),
         ] {
             let error = text.parse::<Endpoint>().unwrap_err().to_string();
             assert!(error.contains(word), "{error}");
+            assert!(!error.contains("hunter2"), "{error}");
         }
         assert!(format!("unix:///{}", "x".repeat(200)).parse::<Endpoint>().is_err());
     }
