@@ -2,7 +2,7 @@
 # Release-only checks: Tidewire as installed without a checkout, and the long soak tests. `make release-check` installs the
 # prerequisites. Steps that install by git URL use the last commit.
 #   .ci/release-check.sh [STEP...]    of: program installed packages container wheel without_cyclone released upgrade released_tests
-#                                        tutorial soaks [default: all]
+#                                     without_rustdds tutorial soaks [default: all]
 # TIDEWIRE_BINARY names a binary that `container` and `upgrade` take instead of building one. Both need root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -50,6 +50,24 @@ program() {
     cargo tree --prefix none >"$work/tree"
     ! grep -E '^(arrow|datafusion|burn|rerun|zenoh|heed|cyclors) ' "$work/tree" ||
       fail "a program on the bus must not compile these"
+  )
+}
+
+# The same program on Cyclone DDS alone, configured as docs/concepts/dds.md says.
+without_rustdds() {
+  cp -r examples/tidewire-bus "$work/cyclone-only"
+  sed -i "s|\.\./\.\.|$here|" "$work/cyclone-only/Cargo.toml"
+  cp Cargo.lock "$work/cyclone-only"
+  (
+    cd "$work/cyclone-only"
+    export CARGO_TARGET_DIR=$cache/examples RUSTFLAGS='--cfg tidewire_no_rustdds'
+    cargo tree --features tidewire-bus/cyclone --prefix none >"$work/tree"
+    ! grep '^rustdds ' "$work/tree" || fail "a program without RustDDS must not compile it"
+    cargo build --quiet --features tidewire-bus/cyclone
+    nm --defined-only "$CARGO_TARGET_DIR/debug/crane" >"$work/symbols"
+    ! grep -E ' (recvmsg|epoll_wait)$' "$work/symbols" || fail "a program without RustDDS must not replace these"
+    "$here/.ci/isolate.sh" "$CARGO_TARGET_DIR/debug/crane" 97 | tee "$work/printed"
+    grep -qx 'crane3 13.9 m 4.2 t' "$work/printed"
   )
 }
 
@@ -191,7 +209,7 @@ soaks() {
   .ci/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" day
 }
 
-(($#)) || set -- program tutorial installed packages container wheel without_cyclone released upgrade released_tests soaks
+(($#)) || set -- program without_rustdds tutorial installed packages container wheel without_cyclone released upgrade released_tests soaks
 for step; do
   stage "$step" "$step"
 done
