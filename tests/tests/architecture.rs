@@ -1,4 +1,6 @@
 //! The structure of the workspace, and that its description is true.
+//!
+//! The tests read the workspace's manifests, sources and manual; they run no program.
 
 use std::collections::BTreeMap;
 
@@ -30,6 +32,7 @@ const FOLDER_LAYERS: [(&str, &str); 3] = [
     ("recorder/query", "error output source sql rollup influxql continuous distributed engine deprecated"),
 ];
 
+/// The most files of a crate in [`FOLDER_LAYERS`] that may all reach each other through imports.
 const MAX_CYCLE_FILES: usize = 10;
 
 /// The crates that the manual teaches. All others are internal.
@@ -49,19 +52,61 @@ fn manifest(folder: &str) -> Table {
     std::fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap().parse().unwrap()
 }
 
+/// The names in a manifest's tables of these kinds, including those under `[target.*]`.
+fn declared_crates(manifest: &Table, kinds: &[&str]) -> Vec<String> {
+    let mut sections = vec![manifest];
+    if let Some(targets) = manifest.get("target") {
+        let targets = targets.as_table().unwrap().values();
+        sections.extend(targets.map(|target| target.as_table().unwrap()));
+    }
+
+    let mut names = Vec::new();
+    for section in sections {
+        for table in kinds.iter().filter_map(|kind| section.get(*kind)) {
+            names.extend(table.as_table().unwrap().keys().cloned());
+        }
+    }
+    names
+}
+
+/// The crates that it takes to build the one in `folder`, for any target.
 fn dependencies(folder: &str) -> Vec<String> {
-    let manifest = manifest(folder);
-    let tables = ["dependencies", "build-dependencies"].iter().filter_map(|it| manifest.get(*it));
-    tables.flat_map(|table| table.as_table().unwrap().keys().cloned()).collect()
+    declared_crates(&manifest(folder), &["dependencies", "build-dependencies"])
 }
 
 /// Package name by folder, read from the workspace's own manifests.
 pub fn workspace() -> BTreeMap<String, String> {
     let top = manifest("");
-    let folders =
-        top["workspace"]["members"].as_array().unwrap().iter().map(|it| it.as_str().unwrap());
+    let folders = top["workspace"]["members"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|member| member.as_str().unwrap());
     let name = |folder| manifest(folder)["package"]["name"].as_str().unwrap().to_owned();
     folders.map(|folder| (folder.to_owned(), name(folder))).collect()
+}
+
+/// The folder and the package name in a row of the crate table; `None` for any other line.
+fn parse_crate_row(line: &str) -> Option<(String, String)> {
+    let mut cells = line.strip_prefix("| `")?.split('|').map(|cell| cell.trim().trim_matches('`'));
+    let name = cells.next()?.to_owned();
+    let folder = cells.next()?.to_owned();
+    Some((folder, name))
+}
+
+#[test]
+fn dependencies_of_a_single_target_are_seen() {
+    let manifest = "
+        [dependencies]
+        everywhere = '1'
+        [target.'cfg(unix)'.dependencies]
+        on-unix = '1'
+        [target.'cfg(unix)'.dev-dependencies]
+        in-tests = '1'";
+
+    let names = declared_crates(&manifest.parse().unwrap(), &["dependencies"]);
+
+    assert_eq!(names, ["everywhere", "on-unix"]);
 }
 
 #[test]
@@ -70,13 +115,9 @@ fn the_crate_table_lists_the_workspace_in_the_order_of_its_layers() {
     let table: Vec<(String, String)> = page
         .lines()
         .take_while(|line| !line.starts_with("## Folders"))
-        .filter_map(|line| {
-            let mut cells =
-                line.strip_prefix("| `")?.split('|').map(|c| c.trim().trim_matches('`'));
-            let name = cells.next()?.to_owned();
-            Some((cells.next()?.to_owned(), name))
-        })
+        .filter_map(parse_crate_row)
         .collect();
+
     let names: Vec<&str> = table.iter().map(|(_, name)| name.as_str()).collect();
     assert_eq!(names, LAYERS.split_whitespace().collect::<Vec<_>>());
     assert_eq!(BTreeMap::from_iter(table), workspace());
@@ -84,11 +125,15 @@ fn the_crate_table_lists_the_workspace_in_the_order_of_its_layers() {
 
 #[test]
 fn a_crate_uses_lower_layers_only() {
-    let layer = |name: &str| LAYERS.split_whitespace().position(|it| it == name);
+    let layer = |name: &str| LAYERS.split_whitespace().position(|listed| listed == name);
     for (folder, name) in workspace() {
-        let own = layer(&name).unwrap_or_else(|| panic!("{name} has no place in LAYERS"));
+        let own_layer = layer(&name).unwrap_or_else(|| panic!("{name} has no place in LAYERS"));
         for used in dependencies(&folder) {
-            assert!(layer(&used) < Some(own), "{name} uses {used}, which comes after it in LAYERS");
+            // An external crate has no layer, and `None` is below every `Some`.
+            assert!(
+                layer(&used) < Some(own_layer),
+                "{name} uses {used}, which comes after it in LAYERS"
+            );
         }
     }
 }
@@ -108,9 +153,11 @@ fn a_folder_imports_lower_layers_only_and_cycles_are_short() {
 #[test]
 fn a_crate_is_in_the_manual_or_says_that_it_is_internal() {
     let page = std::fs::read_to_string(root().join("docs/reference/rust-api.md")).unwrap();
-    for (folder, name) in workspace().into_iter().filter(|it| !it.0.starts_with("tests")) {
+    for (folder, name) in workspace().into_iter().filter(|(folder, _)| !folder.starts_with("tests"))
+    {
         let source = std::fs::read_to_string(root().join(folder).join("src/lib.rs")).unwrap();
         let is_supported = SUPPORTED.contains(&name.as_str());
+
         assert_eq!(page.contains(&format!("| `{name}` |")), is_supported, "{name} in rust-api.md");
         assert_eq!(source.contains("//! Internal to Tidewire"), !is_supported, "{name}'s lib.rs");
     }
@@ -130,13 +177,13 @@ fn heavy_dependencies_stand_behind_one_crate_each() {
         let users: Vec<String> = workspace()
             .into_iter()
             .filter(|(folder, _)| {
-                let manifest = manifest(folder);
-                let has =
-                    |table: &str| manifest.get(table).is_some_and(|it| it.get(heavy).is_some());
-                has("dependencies") || has("dev-dependencies")
+                let used =
+                    declared_crates(&manifest(folder), &["dependencies", "dev-dependencies"]);
+                used.iter().any(|name| name == heavy)
             })
             .map(|(_, name)| name)
             .collect();
+
         assert_eq!(users, [owner], "{heavy}");
     }
 }
@@ -164,7 +211,9 @@ fn the_product_opens_recordings_with_their_tier() {
         }
         if path.is_dir() {
             paths.extend(std::fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
-        } else if path.extension().is_some_and(|it| it == "rs") && !path.ends_with("tests.rs") {
+        } else if path.extension().is_some_and(|extension| extension == "rs")
+            && !path.ends_with("tests.rs")
+        {
             let source = std::fs::read_to_string(&path).unwrap();
             let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
             for line in product.lines().filter(|line| !line.trim_start().starts_with("//")) {
@@ -183,8 +232,9 @@ fn every_file_of_tests_is_compiled() {
         for entry in std::fs::read_dir(&tests).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_stem().unwrap().to_str().unwrap();
-            let is_folder = ["mod.rs", "main.rs"].iter().any(|it| path.join(it).exists());
-            if is_folder || path.extension().is_some_and(|it| it == "rs") && name != "main" {
+            let is_folder = ["mod.rs", "main.rs"].iter().any(|file| path.join(file).exists());
+            let is_source = path.extension().is_some_and(|extension| extension == "rs");
+            if is_folder || (is_source && name != "main") {
                 assert!(
                     main.contains(&format!("mod {name};")),
                     "add `mod {name};` to {folder}/tests/main.rs"
