@@ -1,8 +1,11 @@
+//! A process that runs beside a test, which reads its output, signals it and waits for it.
+
 use std::io::{BufRead, BufReader, Write};
 use std::process::{ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
 
 use crate::TIMEOUT;
@@ -26,6 +29,8 @@ impl Child {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap_or_else(|error| panic!("{name}: {error}"));
+
+        // A thread reads the pipe, so that waiting for a line can time out.
         let out = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let (send, lines) = channel();
         std::thread::spawn(move || {
@@ -78,10 +83,10 @@ impl Child {
     /// # Panics
     /// As [`Child::line`].
     pub fn event(&self, event: &str, limit: Duration) -> Value {
-        let is = |line: &str| {
+        let is_wanted = |line: &str| {
             serde_json::from_str::<Value>(line).is_ok_and(|value| value["event"] == event)
         };
-        serde_json::from_str(&self.line_where(limit, is)).expect("just parsed")
+        serde_json::from_str(&self.line_where(limit, is_wanted)).expect("just parsed")
     }
 
     /// All lines until the output ends.
@@ -121,14 +126,14 @@ impl Child {
 
     /// Sends a signal, e.g. `libc::SIGINT`.
     pub fn signal(&self, signal: i32) {
-        if let Some(pid) = rustix::process::Pid::from_raw(self.pid())
-            && let Some(signal) = rustix::process::Signal::from_named_raw(signal)
-        {
-            use rustix::process::{Signal, WaitId, WaitIdOptions as Options, kill_process, waitid};
-            if kill_process(pid, signal).is_ok() && signal == Signal::STOP {
-                // `kill` returns before the threads have stopped.
-                waitid(WaitId::Pid(pid), Options::STOPPED | Options::EXITED | Options::NOWAIT).ok();
-            }
+        let Some(pid) = Pid::from_raw(self.pid()) else { return };
+        let Some(signal) = Signal::from_named_raw(signal) else { return };
+
+        let is_sent = kill_process(pid, signal).is_ok();
+        if is_sent && signal == Signal::STOP {
+            // `kill` returns before the threads have stopped.
+            let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(pid), options).ok();
         }
     }
 
@@ -143,7 +148,8 @@ impl Child {
         assert!(status.success(), "{} ended with {status}", self.name);
     }
 
-    /// As [`Child::stop`], and returns the unread output: the JSON summary that a node prints when it exits.
+    /// As [`Child::stop`], and returns the unread output: the JSON summary that a node prints when
+    /// it exits.
     ///
     /// # Panics
     /// It fails, hangs, or prints no JSON.
@@ -155,7 +161,7 @@ impl Child {
         serde_json::from_str(&output).unwrap_or_else(|error| panic!("{error}: {output}"))
     }
 
-    /// Closes its standard input.
+    /// Takes its standard input, which is closed when the result is dropped.
     pub fn close_stdin(&mut self) -> Option<ChildStdin> {
         self.child.stdin.take()
     }

@@ -1,4 +1,7 @@
 //! Recorders of a cluster, each a process of its own.
+//!
+//! A [`Node`] can be killed and started again. Threads that act as its clients share an
+//! [`Endpoint`].
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -15,6 +18,7 @@ use crate::{
     wait_for,
 };
 
+/// The secret with which the recorders of every test cluster authenticate each other.
 pub const SECRET: &str = "of the tests";
 
 /// libfaketime, which offsets a program's clock by the amount given in a file.
@@ -27,12 +31,15 @@ pub fn with_secret(args: &[&str]) -> CommandOutput {
 
 /// A recorder, and where it runs.
 pub struct Node<'a> {
+    /// Its network namespace; `None` stands for this host.
     pub host: Option<&'a Namespace>,
     pub dir: PathBuf,
     pub options: Vec<String>,
     /// The file with its clock offset.
     pub clock: Option<PathBuf>,
+    /// Its HTTP address, as of its last start.
     pub http: String,
+    /// Its process, while it runs.
     pub server: Option<Server>,
 }
 
@@ -45,9 +52,13 @@ impl<'a> Node<'a> {
         node
     }
 
+    /// Starts the recorder. For a rolling upgrade, `TIDEWIRE_CLUSTER_FROM` names the program of
+    /// another release, which is used only while the recorder has no folder.
     pub fn start(&mut self) {
-        let before = std::env::var_os("TIDEWIRE_CLUSTER_FROM").filter(|_| !self.dir.exists());
-        let program = before.map_or_else(binary, PathBuf::from);
+        let program = match std::env::var_os("TIDEWIRE_CLUSTER_FROM") {
+            Some(other_release) if !self.dir.exists() => PathBuf::from(other_release),
+            _ => binary(),
+        };
         let mut command = match self.host {
             Some(host) => host.command(&program),
             None => Command::new(&program),
@@ -58,6 +69,7 @@ impl<'a> Node<'a> {
             command.env("LD_PRELOAD", FAKETIME_LIBRARY).env("FAKETIME_TIMESTAMP_FILE", clock);
             command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         }
+
         let server = Server::start(&mut command);
         self.http = server.http.clone();
         self.server = Some(server);
@@ -70,8 +82,8 @@ impl<'a> Node<'a> {
 
     /// The value of one of its options.
     pub fn option(&self, name: &str) -> &str {
-        let at = self.options.iter().position(|option| option == name).expect(name);
-        &self.options[at + 1]
+        let index = self.options.iter().position(|option| option == name).expect(name);
+        &self.options[index + 1]
     }
 
     pub fn signal(&self, signal: i32) {
@@ -87,7 +99,8 @@ impl<'a> Node<'a> {
         Endpoint { host: self.host, http: self.http.clone(), is_up: AtomicBool::new(true) }
     }
 
-    /// The single result of a query. A recorder that installs a snapshot from another one is briefly unavailable.
+    /// The single result of a query. A recorder that installs a snapshot from another one is
+    /// briefly unavailable.
     pub fn influxql(&self, query: &str) -> Value {
         wait_for("the query succeeds", || self.endpoint().influxql(query).ok())
     }
@@ -101,17 +114,18 @@ impl<'a> Node<'a> {
     pub fn rows_by(&self, tag: &str) -> BTreeMap<String, Vec<u64>> {
         let series = self.influxql(&format!("SELECT value FROM load GROUP BY {tag}"));
         let series = series.as_array().cloned().unwrap_or_default();
-        let own = |series: &Value| {
+        let tag_and_values = |series: &Value| {
             let rows = series["values"].as_array().unwrap().iter();
             let mut rows: Vec<u64> = rows.map(|row| row[1].as_u64().unwrap()).collect();
             rows.sort_unstable();
             (series["tags"][tag].as_str().unwrap().to_owned(), rows)
         };
-        series.iter().map(own).collect()
+        series.iter().map(tag_and_values).collect()
     }
 }
 
-/// A recorder's HTTP endpoint. While the recorder is down another program may have its port, so clients do not write to it.
+/// A recorder's HTTP endpoint. While the recorder is down another program may have its port, so
+/// clients do not write to it.
 pub struct Endpoint<'a> {
     pub host: Option<&'a Namespace>,
     pub http: String,
@@ -134,6 +148,7 @@ impl Endpoint<'_> {
         serde_json::from_slice(&response.unwrap_or_default().1).unwrap_or_default()
     }
 
+    /// The series in the first result of a query, or null.
     pub fn influxql(&self, query: &str) -> io::Result<Value> {
         let params = [("q", query), ("db", "tidewire"), ("epoch", "ns")];
         let (_, body) = self.on_host(|| Server::client(&self.http).post("/query", &params, b""))?;
@@ -143,46 +158,51 @@ impl Endpoint<'_> {
 
     /// Writes a line with an idempotency key, and returns whether it was acknowledged.
     pub fn write(&self, key: &str, line: &str) -> bool {
+        self.on_host(|| self.send_write(key, line).unwrap_or(false))
+    }
+
+    /// The timeouts are short, so that a client soon moves on from a recorder that is cut off.
+    fn send_write(&self, key: &str, line: &str) -> io::Result<bool> {
         let http = &self.http;
-        let send = || -> io::Result<bool> {
-            let address = http.parse().map_err(io::Error::other)?;
-            let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(1))?;
-            stream.set_read_timeout(Some(Duration::from_secs(2)))?;
-            write!(
-                stream,
-                "POST /write?db=tidewire HTTP/1.1\r\nhost: {http}\r\nconnection: close\r\n\
-                 idempotency-key: {key}\r\ncontent-length: {}\r\n\r\n{line}",
-                line.len()
-            )?;
-            let mut status = [0; 12];
-            stream.read_exact(&mut status)?;
-            Ok(status.ends_with(b"204"))
-        };
-        self.on_host(|| send().unwrap_or(false))
+        let address = http.parse().map_err(io::Error::other)?;
+        let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(1))?;
+        stream.set_read_timeout(Some(Duration::from_secs(2)))?;
+        write!(
+            stream,
+            "POST /write?db=tidewire HTTP/1.1\r\nhost: {http}\r\nconnection: close\r\n\
+             idempotency-key: {key}\r\ncontent-length: {}\r\n\r\n{line}",
+            line.len()
+        )?;
+
+        let mut status = [0; "HTTP/1.1 204".len()];
+        stream.read_exact(&mut status)?;
+        Ok(status.ends_with(b"204"))
     }
 }
 
-/// Starts a cluster, on the hosts of a mesh or all on this host.
+/// Starts a recorder in each of `dirs`, on the hosts of a mesh or all on this host. The others join
+/// the first, which this does not wait for.
 pub fn cluster<'a>(
     mesh: Option<&'a Mesh>,
     dirs: &[impl AsRef<Path>],
-    more: &[&str],
+    common_options: &[&str],
 ) -> Vec<Node<'a>> {
-    let address = |at: usize| match mesh {
-        Some(_) => format!("{}:9001", Mesh::address(at)),
+    let address = |index: usize| match mesh {
+        Some(_) => format!("{}:9001", Mesh::address(index)),
         None => free_address(),
     };
     let addresses: Vec<String> = (0..dirs.len()).map(address).collect();
+
     let mut nodes = Vec::new();
-    for (at, address) in addresses.iter().enumerate() {
+    for (index, address) in addresses.iter().enumerate() {
         let http = format!("127.0.0.1:{}", if mesh.is_some() { 8080 } else { free_port() });
         let mut options = vec!["--http", &http, "--cluster", address];
-        options.extend(more);
-        if at > 0 {
+        options.extend(common_options);
+        if index > 0 {
             options.extend(["--join", &addresses[0]]);
         }
-        let host = mesh.map(|mesh| &mesh.hosts[at]);
-        nodes.push(Node::started(host, dirs[at].as_ref().join("recording"), &options));
+        let host = mesh.map(|mesh| &mesh.hosts[index]);
+        nodes.push(Node::started(host, dirs[index].as_ref().join("recording"), &options));
     }
     nodes
 }

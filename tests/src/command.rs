@@ -1,3 +1,5 @@
+//! Runs a command to its end, and makes assertions about its exit code and output.
+
 use std::io::Read;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -60,8 +62,9 @@ impl CommandOutput {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap_or_else(|error| panic!("{line}: {error}"));
-        let out = read(child.stdout.take().expect("stdout is piped"));
-        let err = read(child.stderr.take().expect("stderr is piped"));
+        let out = read_in_background(child.stdout.take().expect("stdout is piped"));
+        let err = read_in_background(child.stderr.take().expect("stderr is piped"));
+
         let deadline = Instant::now() + COMMAND_TIMEOUT;
         let status = loop {
             if let Some(status) = child.try_wait().expect("a child can be waited for") {
@@ -75,6 +78,7 @@ impl CommandOutput {
             }
             std::thread::sleep(Duration::from_millis(5));
         };
+
         let text = |thread: std::thread::JoinHandle<String>| thread.join().expect("reads a pipe");
         Self { command: line, code: status.code(), out: text(out), err: text(err) }
     }
@@ -88,7 +92,8 @@ impl CommandOutput {
         self
     }
 
-    /// Asserts that it exited with this code (1: failure, 2: usage error) and an error message, without a panic.
+    /// Asserts that it exited with this code (1: failure, 2: usage error) and an error message,
+    /// without a panic.
     ///
     /// # Panics
     /// It did not.
@@ -147,7 +152,8 @@ impl std::fmt::Display for CommandOutput {
     }
 }
 
-fn read(mut pipe: impl Read + Send + 'static) -> std::thread::JoinHandle<String> {
+/// Drains a pipe on a thread, so that the command never blocks on a full one.
+fn read_in_background(mut pipe: impl Read + Send + 'static) -> std::thread::JoinHandle<String> {
     std::thread::spawn(move || {
         let mut bytes = Vec::new();
         pipe.read_to_end(&mut bytes).ok();

@@ -1,3 +1,5 @@
+//! A file system that a test can fill up.
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -35,6 +37,7 @@ impl SmallDisk {
         let ballast = self.path().join("ballast");
         let Ok(mut file) = std::fs::File::create(&ballast) else { return ballast };
         let chunk = vec![0; 64 << 10];
+        // Ever smaller writes take the last bytes.
         for size in [chunk.len(), 4096, 1] {
             while std::io::Write::write_all(&mut file, &chunk[..size]).is_ok() {}
         }

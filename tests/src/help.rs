@@ -1,3 +1,5 @@
+//! The commands and options of `tidewire`, as its `--help` pages show them.
+
 use crate::cli;
 
 /// The `--help` page of one command.
@@ -33,6 +35,7 @@ impl HelpPage {
         let mut args: Vec<&str> = path.iter().map(String::as_str).collect();
         args.push("--help");
         let text = cli(&args).succeeds().out;
+
         // The first page groups its commands under several headings.
         let (start, end) =
             if path.is_empty() { ("\nUsage:", "\nOptions:") } else { ("\nCommands:\n", "\n\n") };
@@ -48,7 +51,7 @@ impl HelpPage {
         Self { path: path.to_vec(), text, subcommands }
     }
 
-    /// `tidewire topic list`.
+    /// The command as it is typed, such as `tidewire topic list`.
     pub fn command(&self) -> String {
         [&["tidewire".to_owned()], &self.path[..]].concat().join(" ")
     }
@@ -61,13 +64,13 @@ impl HelpPage {
 
     /// Whether it takes this option, such as `--domain` or `-n`.
     pub fn takes(&self, option: &str) -> bool {
-        self.text.lines().any(|line| {
-            let line = line.trim_start();
-            line.starts_with('-')
-                && line
-                    .split([' ', ',', '=', '[', '.'])
-                    .take_while(|word| word.is_empty() || word.starts_with(['-', '<']))
-                    .any(|word| word == option)
+        // An option's line begins as in `-o, --out <DIR>`. Its description may name other options.
+        let mut option_lines =
+            self.text.lines().map(str::trim_start).filter(|line| line.starts_with('-'));
+        option_lines.any(|line| {
+            line.split([' ', ',', '=', '[', '.'])
+                .take_while(|word| word.is_empty() || word.starts_with(['-', '<']))
+                .any(|word| word == option)
         })
     }
 }

@@ -1,3 +1,6 @@
+//! Stands in for `tidewire up`: starts one node, and exchanges JSON lines with it over its control
+//! socket.
+
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::time::Instant;
@@ -6,7 +9,8 @@ use serde_json::Value;
 
 use crate::{Child, TIMEOUT, tidewire, wait_for};
 
-/// A built-in node with the test as its launcher, which receives its reports and sends it control messages.
+/// A built-in node with the test as its launcher, which receives its reports and sends it control
+/// messages.
 pub struct Launched {
     /// Its process.
     pub child: Child,
@@ -24,10 +28,12 @@ impl Launched {
         let path = dir.path().join("control");
         let listener = UnixListener::bind(&path).unwrap();
         listener.set_nonblocking(true).unwrap();
+
         let mut command = tidewire(&["node", "run", &spec.to_string()]);
         let child = Child::spawn(command.env("TIDEWIRE_CONTROL", &path));
         // The node waits for this line, which confirms that its priority is set.
         child.send_line("");
+
         let (socket, _) = wait_for("the node connects to its launcher", || listener.accept().ok());
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         Self { child, lines: BufReader::new(socket.try_clone().unwrap()).lines(), socket }

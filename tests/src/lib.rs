@@ -76,7 +76,8 @@ impl Drop for StopOnDrop<'_> {
     }
 }
 
-/// Waits until `done`. It polls more slowly than [`tidewire_skip::until`], since conditions here often run a command.
+/// Waits until `done`. It polls more slowly than [`tidewire_skip::until`], since conditions here
+/// often run a command.
 #[track_caller]
 pub fn until(what: &str, mut done: impl FnMut() -> bool) {
     wait_for(what, || done().then_some(()));
@@ -133,7 +134,8 @@ pub fn retry_write(limit: Duration, write: impl Fn() -> Result<(), WriteError>) 
     }
 }
 
-/// Writes a payload as [`retry_write`] does. Each attempt that fails is taken back, or its readers would count it as a lost sample.
+/// Writes a payload as [`retry_write`] does. Each attempt that fails is taken back, or its readers
+/// would count it as a lost sample.
 ///
 /// # Panics
 /// As [`retry_write`], with [`TIMEOUT`] as the limit.
@@ -154,7 +156,8 @@ pub fn tidewire(args: &[&str]) -> Command {
     command
 }
 
-/// Keeps `tidewire` from wrapping the messages that tests search, unless the test has chosen a width.
+/// Keeps `tidewire` from wrapping the messages that tests search, unless the test has chosen a
+/// width.
 pub(crate) fn whole_lines(command: &mut Command) -> &mut Command {
     let has_width = command.get_envs().any(|(name, _)| name == "COLUMNS");
     if has_width { command } else { command.env("COLUMNS", "10000") }

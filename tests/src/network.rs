@@ -1,6 +1,8 @@
+//! Network namespaces that stand in for hosts, and links between them that may lose, delay and
+//! reorder packets. They need root; without it the constructors skip the test.
+
 use std::fs::File;
 use std::io::Read;
-use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -10,25 +12,29 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use crate::command::run;
 use crate::{Child, TIMEOUT, interop};
 
-/// A network namespace that stands in for another host. It is removed on drop, or when the test process is killed.
+/// A network namespace that stands in for another host. It is removed on drop, or when the test
+/// process is killed.
 pub struct Namespace {
     /// The process that keeps the namespace alive.
     _holder: Mutex<Child>,
     pub(crate) pid: i32,
+    /// The handle through which a thread enters the namespace.
     file: File,
 }
 
 impl Namespace {
-    /// `None`, with the reason printed, where that is not permitted.
+    /// Creates a namespace. Returns `None`, with the reason printed, where that is not permitted.
     ///
     /// # Panics
     /// `unshare` and `ip` are not installed.
     pub fn new() -> Option<Self> {
-        let own = std::fs::read_link("/proc/self/ns/net").expect("Linux has namespaces");
+        let our_namespace = std::fs::read_link("/proc/self/ns/net").expect("Linux has namespaces");
         let mut holder = Child::spawn(Command::new("unshare").args(["--net", "cat"]));
         let path = format!("/proc/{}/ns/net", holder.pid());
+
+        // Wait until `unshare` has left our namespace, or has failed.
         let deadline = Instant::now() + TIMEOUT;
-        while std::fs::read_link(&path).is_ok_and(|theirs| theirs == own) {
+        while std::fs::read_link(&path).is_ok_and(|theirs| theirs == our_namespace) {
             if holder.ended() || Instant::now() > deadline {
                 break;
             }
@@ -38,18 +44,21 @@ impl Namespace {
             tidewire_skip::skip!("network namespaces are not permitted here (it takes root)");
             return None;
         }
+
         let file = File::open(&path).expect("the holder lives");
         let pid = holder.pid();
         let namespace = Self { _holder: Mutex::new(holder), pid, file };
         namespace.ip("link set lo up");
-        // Or the kernel sends packets of its own on each link. A kernel without IPv6 has no such file.
+        // With IPv6 the kernel would send packets of its own on each link. A kernel without it has
+        // no such file.
         let _ =
             namespace.enter(|| std::fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1"));
         namespace.inherit_reserved_ports();
         Some(namespace)
     }
 
-    /// `.ci/isolate.sh` keeps the kernel from giving the ports of DDS to other sockets, but a new namespace starts without that.
+    /// `.ci/isolate.sh` keeps the kernel from giving the ports of DDS to other sockets, but a new
+    /// namespace starts without that.
     fn inherit_reserved_ports(&self) {
         const SETTING: &str = "/proc/sys/net/ipv4/ip_local_reserved_ports";
         // The kernel answers only the first read of this file, so the buffer must hold all of it.
@@ -58,7 +67,8 @@ impl Namespace {
         self.enter(|| std::fs::write(SETTING, &ports[..length])).expect(SETTING);
     }
 
-    /// Runs `work` on a thread in the namespace. Its sockets, threads and interface lookups stay in the namespace.
+    /// Runs `work` on a thread in the namespace. Its sockets, threads and interface lookups stay in
+    /// the namespace.
     ///
     /// # Panics
     /// `work` panics.
@@ -83,7 +93,8 @@ impl Namespace {
         command
     }
 
-    /// Creates another host with a direct link to this one. `network` is the first three octets of their addresses.
+    /// Creates another host with a direct link to this one. `network` is the first three octets of
+    /// their addresses.
     ///
     /// # Panics
     /// The link cannot be made.
@@ -93,7 +104,7 @@ impl Namespace {
         self.ip(&format!("link add {link} type veth peer name eth0 netns {}", other.pid));
         self.ip(&format!("addr add {network}.1/24 dev {link}"));
         self.ip(&format!("link set {link} up multicast on"));
-        other.address("eth0", &format!("{network}.2"));
+        other.assign_address("eth0", &format!("{network}.2"));
         self.wait_for_carrier(&link);
         other.wait_for_carrier("eth0");
         other
@@ -111,19 +122,20 @@ impl Namespace {
         row.and_then(|row| row.split_whitespace().nth(1)?.parse().ok()).expect("a row of numbers")
     }
 
-    pub(crate) fn ip(&self, words: &str) {
-        run(self.command("ip").args(words.split(' ')));
+    /// Runs `ip` in the namespace, with space-separated arguments.
+    pub(crate) fn ip(&self, args: &str) {
+        run(self.command("ip").args(args.split(' ')));
     }
 
     /// Gives the interface an address and the default route.
-    fn address(&self, interface: &str, address: &str) {
+    fn assign_address(&self, interface: &str, address: &str) {
         self.ip(&format!("addr add {address}/24 dev {interface}"));
         self.ip(&format!("link set {interface} up multicast on"));
         self.ip(&format!("route add default dev {interface}"));
     }
 
-    /// The kernel reports the carrier some time after a link is created, and participants that start earlier do not announce the
-    /// interface's address.
+    /// The kernel reports the carrier some time after a link is created, and participants that
+    /// start earlier do not announce the interface's address.
     pub(crate) fn wait_for_carrier(&self, interface: &str) {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -166,26 +178,29 @@ pub struct TwoHosts {
 }
 
 impl TwoHosts {
-    /// Connects the hosts by a veth pair or, with impairments, by `tests/interop/native/link.c`, which does what netem does
-    /// without a kernel module. `None`, with the reason printed, where that is not permitted.
+    /// Connects the hosts by a veth pair or, with impairments, by `tests/interop/native/link.c`,
+    /// which does what netem does without a kernel module. `None`, with the reason printed, where
+    /// that is not permitted.
     ///
     /// # Panics
     /// `ip` fails.
     pub fn joined(impairment: Impairment) -> Option<Self> {
-        let (left, right) = (Namespace::new()?, Namespace::new()?);
+        let left = Namespace::new()?;
+        let right = Namespace::new()?;
         if impairment == Impairment::default() {
             let peer = format!("link add lan type veth peer name lan netns {}", right.pid);
             left.ip(&peer);
-            left.address("lan", HOSTS[0]);
-            right.address("lan", HOSTS[1]);
+            left.assign_address("lan", HOSTS[0]);
+            right.assign_address("lan", HOSTS[1]);
             left.wait_for_carrier("lan");
             right.wait_for_carrier("lan");
             return Some(Self { left, right, link: None });
         }
+
         let names = [left.pid, right.pid].map(|pid| format!("tw{pid}"));
         let link = impaired_link([&left, &right], &names, impairment)?;
         for (name, (host, address)) in names.iter().zip([(&left, HOSTS[0]), (&right, HOSTS[1])]) {
-            host.address(name, address);
+            host.assign_address(name, address);
             host.wait_for_carrier(name);
         }
         Some(Self { left, right, link: Some(link) })
@@ -204,8 +219,8 @@ impl TwoHosts {
     }
 }
 
-/// Gives each host an interface, with an impaired link between them. Both are created outside the namespaces, so their names must
-/// be unique.
+/// Gives each host an interface, with an impaired link between them. Both are created outside the
+/// namespaces, so their names must be unique.
 pub(crate) fn impaired_link(
     hosts: [&Namespace; 2],
     names: &[String; 2],
@@ -215,17 +230,17 @@ pub(crate) fn impaired_link(
         tidewire_skip::skip!("/dev/net/tun is missing here, so no link can be emulated");
         return None;
     }
+
     let Impairment { loss, delay, reorder, multicast_loss } = impairment;
     let impairment = [loss, delay, reorder, multicast_loss].map(|part| part.to_string());
-    let link = Child::spawn(Command::new(program()).args(names).args(impairment).arg("1"));
+    let seed = "1";
+    let mut emulator = Command::new(interop::compile_c("link"));
+    let link = Child::spawn(emulator.args(names).args(impairment).arg(seed));
     link.event("ready", TIMEOUT);
+
     for (name, host) in names.iter().zip(hosts) {
         let pid = host.pid.to_string();
         run(Command::new("ip").args(["link", "set", name, "netns", &pid]));
     }
     Some(link)
-}
-
-fn program() -> PathBuf {
-    interop::compile_c("link")
 }

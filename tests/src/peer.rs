@@ -1,3 +1,5 @@
+//! Finds and starts the third-party programs that Tidewire is tested against.
+
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -7,8 +9,8 @@ use tidewire_skip::venv;
 
 use crate::{Child, CommandOutput, root};
 
-/// Third-party programs that tests talk to: daemons, and the Python programs of `tests/interop`, run with the packages that
-/// `deploy/setup.sh test` installs.
+/// Third-party programs that tests talk to: daemons, and the Python programs of `tests/interop`,
+/// run with the packages that `deploy/setup.sh test` installs.
 pub struct Peer;
 
 impl Peer {
@@ -18,7 +20,8 @@ impl Peer {
         Child::spawn(Self::python("peer.py").args(args))
     }
 
-    /// A node of real ROS 2 (`kilted` or `jazzy`), once it is ready: see `tests/interop/ros/nodes.py`.
+    /// A node of real ROS 2 (`kilted` or `jazzy`), once it is ready: see
+    /// `tests/interop/ros/nodes.py`.
     ///
     /// # Panics
     /// That release is not installed.
@@ -35,6 +38,7 @@ impl Peer {
     pub fn ros_command(release: &str, domain: u16, args: &[&str]) -> Command {
         let python = Self::ros_prefix(release).join("bin/python");
         assert!(python.exists(), "{} is missing; run deploy/setup.sh test", python.display());
+
         let mut command = Command::new(python);
         command.arg("-B").arg(root().join("tests/interop/ros/nodes.py")).args(args);
         command.env("ROS_DOMAIN_ID", domain.to_string());
@@ -49,7 +53,8 @@ impl Peer {
         venv().join(format!("ros-{release}"))
     }
 
-    /// A program of the system, or one that `deploy/setup.sh test` has unpacked; `None` if there is neither.
+    /// A program of the system, or one that `deploy/setup.sh test` has unpacked; `None` if there is
+    /// neither.
     pub fn program(name: &str) -> Option<PathBuf> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let unpacked = venv().join("programs");
@@ -73,6 +78,7 @@ impl Peer {
             "{} is missing; run deploy/setup.sh test (make test does)",
             python.display()
         );
+
         let folder = root().join("tests/interop");
         let mut command = Command::new(python);
         command.env("PYTHONPATH", root().join("tests/scripts"));

@@ -1,3 +1,5 @@
+//! Makes recordings for tests, and lists and copies their files.
+
 use std::path::{Path, PathBuf};
 
 use tidewire_idl::{Encoding, Guid, InstanceState, Sample, SampleInfo, TypeSupport};
@@ -43,6 +45,7 @@ impl Recording {
             ..TopicMeta::raw(topic, T::TYPE_NAME)
         };
         let id = store.register_topic(&meta).unwrap();
+
         for i in 0..count {
             let value = value(i);
             let mut payload = Vec::new();
@@ -73,6 +76,7 @@ pub fn files(dir: &Path) -> Vec<PathBuf> {
             if path.is_dir() { folders.push(path) } else { found.push(path) }
         }
     }
+
     found.sort_by_key(|path| {
         (std::cmp::Reverse(path.metadata().map_or(0, |meta| meta.len())), path.clone())
     });

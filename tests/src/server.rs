@@ -1,3 +1,5 @@
+//! A running server, and the HTTP requests that tests send to it.
+
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -60,13 +62,14 @@ impl Server {
         Client::new(http.parse().expect("an address and a port"))
     }
 
-    /// Sends one request, such as `POST /write`, and returns status and body. Of a stream that stays open, the head alone is read.
+    /// Sends one request, such as `POST /write`, and returns status and body. Of a stream that
+    /// stays open, the head alone is read.
     ///
     /// # Panics
     /// The server is unreachable, or does not respond.
     pub fn call(&self, request: &str, headers: &[&str], body: impl AsRef<[u8]>) -> (u16, String) {
-        let (mut stream, body) =
-            (TcpStream::connect(&self.http).expect("it listens"), body.as_ref());
+        let mut stream = TcpStream::connect(&self.http).expect("it listens");
+        let body = body.as_ref();
         stream.set_read_timeout(Some(4 * TIMEOUT)).expect("a timeout");
         let headers: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
         let head = format!(
@@ -76,20 +79,13 @@ impl Server {
         );
         // The server may reject the request before it has read all of it.
         let _ = stream.write_all(&[head.as_bytes(), body].concat());
-        let (mut response, mut part) = (Vec::new(), vec![0; 64 << 10]);
-        while let Ok(length @ 1..) = stream.read(&mut part) {
-            response.extend(&part[..length]);
-            if response.len() == length
-                && String::from_utf8_lossy(&response).contains("text/event-stream\r\n")
-            {
-                break;
-            }
-        }
-        let response = String::from_utf8_lossy(&response);
+
+        let response = read_response(&mut stream);
         let (head, body) = response
             .split_once("\r\n\r\n")
             .unwrap_or_else(|| panic!("no response to {request:.200}"));
-        (head[9..12].parse().expect("a status"), body.to_owned())
+        let status = &head["HTTP/1.0 ".len()..][..3];
+        (status.parse().expect("a status"), body.to_owned())
     }
 
     /// The result of an SQL query as CSV, without its header.
@@ -131,4 +127,19 @@ impl Server {
         let sent = client.post("/write", &[("db", "tidewire")], lines.as_bytes());
         sent.is_ok_and(|(status, _)| status == 204)
     }
+}
+
+/// Reads until the server closes the connection. An event stream never ends, so only its first part
+/// is read.
+fn read_response(stream: &mut TcpStream) -> String {
+    let mut response = Vec::new();
+    let mut part = vec![0; 64 << 10];
+    while let Ok(length @ 1..) = stream.read(&mut part) {
+        let is_first_part = response.is_empty();
+        response.extend(&part[..length]);
+        if is_first_part && String::from_utf8_lossy(&response).contains("text/event-stream\r\n") {
+            break;
+        }
+    }
+    String::from_utf8_lossy(&response).into_owned()
 }

@@ -1,4 +1,7 @@
 //! A sharded cluster on this host, each recorder a process of its own.
+//!
+//! The recorders of a group replicate each other. The shard map divides slots, and with them the
+//! collection points, among the groups.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,41 +21,56 @@ pub struct Groups {
 impl Groups {
     /// Starts groups with these names and sizes. The first recorder also gets `options`.
     pub fn start(groups: &[(&str, usize)], options: &[&str]) -> Self {
-        let mut all = Self { nodes: Vec::new(), dir: scratch() };
-        groups.iter().for_each(|(name, size)| all.add(name, *size, options));
-        all
+        let mut cluster = Self { nodes: Vec::new(), dir: scratch() };
+        for (name, size) in groups {
+            cluster.add(name, *size, options);
+        }
+        cluster
     }
 
-    /// Starts a group, and waits until its recorders vote and it has slots.
+    /// Starts a group, and waits until its recorders vote and it has slots. `first_options` apply
+    /// only to the recorder that begins the cluster.
     pub fn add(&mut self, name: &str, size: usize, first_options: &[&str]) {
         let first = self.nodes.len();
-        for at in 0..size {
-            let (http, address) = (free_address(), free_address());
+        for index in 0..size {
+            let http = free_address();
+            let address = free_address();
             let mut options = vec!["--http", &http, "--cluster", &address, "--group", name];
             let members = self.nodes.iter().map(|node| node.option("--cluster"));
             let members = members.collect::<Vec<_>>().join(",");
-            match &*members {
-                "" => options.extend(first_options),
-                members => options.extend(["--join", members]),
+            if members.is_empty() {
+                options.extend(first_options);
+            } else {
+                options.extend(["--join", &members]);
             }
-            let dir = self.dir.path().join(format!("{name}{at}"));
+            let dir = self.dir.path().join(format!("{name}{index}"));
             self.nodes.push(Node::started(None, dir, &options));
         }
+
         for node in &self.nodes[first..] {
             until("all recorders of the group vote", || {
                 let members = node.endpoint().status()["recorders"].take();
-                let votes = |it: &&Value| it["votes"] == true && it["answers"] == true;
-                members.as_array().is_some_and(|all| all.iter().filter(votes).count() == size)
+                let is_voter =
+                    |member: &&Value| member["votes"] == true && member["answers"] == true;
+                members
+                    .as_array()
+                    .is_some_and(|members| members.iter().filter(is_voter).count() == size)
             });
         }
-        for node in self.nodes.iter().filter(|node| first > 0 && node.server.is_some()) {
+
+        let is_first_group = first == 0;
+        if is_first_group {
+            return;
+        }
+        for node in self.nodes.iter().filter(|node| node.server.is_some()) {
             Self::await_map(&node.dir, "the group has slots", |map| {
                 map.named(name).is_some_and(|group| map.owns_anything(group.id))
             });
         }
     }
 
-    /// The shard map in a recorder's folder, once it meets a condition. A move may be short, so this polls quickly.
+    /// The shard map in a recorder's folder, once it meets a condition. A move may be short, so
+    /// this polls quickly.
     #[track_caller]
     pub fn await_map(dir: &Path, what: &str, done: impl Fn(&ShardMap) -> bool) -> ShardMap {
         poll(3 * TIMEOUT, Duration::from_millis(2), what, || {
@@ -64,7 +82,7 @@ impl Groups {
     pub fn points_of(&self, group: &str, time: i64) -> Vec<String> {
         let map = Self::await_map(&self.nodes[0].dir, "there is a map", |_| true);
         let owned = |point: &String| map.name(map.owners.at(time).of_point(point)) == group;
-        let points: Vec<String> = (0..64).map(|at| format!("p{at}")).filter(owned).collect();
+        let points: Vec<String> = (0..64).map(|index| format!("p{index}")).filter(owned).collect();
         assert!(!points.is_empty(), "group {group} has no point at {time}: {map:?}");
         points
     }
@@ -77,7 +95,7 @@ impl Groups {
                 .as_array()
                 .into_iter()
                 .flatten()
-                .any(|it| it["here"] == true && it["leads"] == true)
+                .any(|member| member["here"] == true && member["leads"] == true)
         };
         wait_for("the group has a leader", || {
             let runs = |node: &Node<'_>| node.server.is_some() && node.option("--group") == group;
@@ -86,8 +104,8 @@ impl Groups {
     }
 
     /// Runs `tidewire cluster` against a recorder.
-    pub fn command(&self, at: usize, args: &[&str]) -> CommandOutput {
-        let url = format!("http://{}", self.nodes[at].http);
+    pub fn command(&self, index: usize, args: &[&str]) -> CommandOutput {
+        let url = format!("http://{}", self.nodes[index].http);
         cli(&[&["cluster"], args, &["--server", &url]].concat())
     }
 }

@@ -1,3 +1,5 @@
+//! A slow and unreliable connection between two local processes, which needs no privileges.
+
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
@@ -9,29 +11,34 @@ use parking_lot::Mutex;
 /// A TCP proxy between two sites with a bandwidth limit in each direction. It can stall and be cut.
 pub struct SlowLink {
     port: u16,
-    link: Arc<Link>,
+    link: Arc<LinkState>,
 }
 
-struct Link {
+/// What a [`SlowLink`] shares with its threads.
+struct LinkState {
+    /// The port to forward to.
     to: u16,
+    /// The limit in bytes a second, for each connection and direction.
     rate: u64,
     carried: AtomicU64,
     breaks: AtomicU64,
+    /// The `SlowLink` was dropped.
     ended: AtomicBool,
     cut: AtomicBool,
     stalled: AtomicBool,
+    /// Both sockets of each connection, so that a cut can shut them down.
     open: Mutex<Vec<TcpStream>>,
 }
 
 impl SlowLink {
-    /// Forwards to a local port.
+    /// Forwards to the local port `to`, at `rate` bytes a second.
     ///
     /// # Panics
     /// There is no free port.
     pub fn to(to: u16, rate: u64) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port is free");
         let port = listener.local_addr().expect("it is bound").port();
-        let link = Arc::new(Link {
+        let link = Arc::new(LinkState {
             to,
             rate,
             carried: AtomicU64::default(),
@@ -41,14 +48,15 @@ impl SlowLink {
             stalled: AtomicBool::default(),
             open: Mutex::default(),
         });
+
         std::thread::spawn({
             let link = link.clone();
             move || {
-                for here in listener.incoming().map_while(Result::ok) {
+                for client in listener.incoming().map_while(Result::ok) {
                     if link.ended.load(Ordering::Relaxed) {
                         return;
                     }
-                    link.join(here);
+                    link.connect(client);
                 }
             }
         });
@@ -79,7 +87,7 @@ impl SlowLink {
     pub fn cut(&self, cut: bool) {
         self.link.cut.store(cut, Ordering::Relaxed);
         if cut {
-            self.link.close();
+            self.link.close_connections();
         }
     }
 }
@@ -87,32 +95,39 @@ impl SlowLink {
 impl Drop for SlowLink {
     fn drop(&mut self) {
         self.link.ended.store(true, Ordering::Relaxed);
-        self.link.close();
+        self.link.close_connections();
         // Wakes the listener.
         TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).ok();
     }
 }
 
-impl Link {
-    fn close(&self) {
-        self.open.lock().drain(..).for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
+impl LinkState {
+    fn close_connections(&self) {
+        for stream in self.open.lock().drain(..) {
+            stream.shutdown(Shutdown::Both).ok();
+        }
     }
 
-    fn join(self: &Arc<Self>, here: TcpStream) {
-        let Ok(there) = TcpStream::connect((Ipv4Addr::LOCALHOST, self.to)) else { return };
+    /// Connects a client to the server, with a thread for each direction.
+    fn connect(self: &Arc<Self>, client: TcpStream) {
+        let Ok(server) = TcpStream::connect((Ipv4Addr::LOCALHOST, self.to)) else { return };
+        // The flag is read under the lock, so that a cut either refuses this connection or closes
+        // it.
         let mut open = self.open.lock();
         if self.cut.load(Ordering::Relaxed) {
             return;
         }
-        for (from, to) in [(&here, &there), (&there, &here)] {
+
+        for (from, to) in [(&client, &server), (&server, &client)] {
             let both = [from, to].map(|stream| stream.try_clone().expect("it is open"));
             open.push(from.try_clone().expect("it is open"));
             let link = self.clone();
-            std::thread::spawn(move || link.carry(both));
+            std::thread::spawn(move || link.forward(both));
         }
     }
 
-    fn carry(&self, [mut from, mut to]: [TcpStream; 2]) {
+    /// Copies one direction until either side closes.
+    fn forward(&self, [mut from, mut to]: [TcpStream; 2]) {
         let mut part = vec![0; 16 << 10];
         while let Ok(size @ 1..) = from.read(&mut part) {
             std::thread::sleep(Duration::from_secs(size as u64) / self.rate as u32);
@@ -124,6 +139,7 @@ impl Link {
             }
             self.carried.fetch_add(size as u64, Ordering::Relaxed);
         }
+
         if !self.cut.load(Ordering::Relaxed) && !self.ended.load(Ordering::Relaxed) {
             self.breaks.fetch_add(1, Ordering::Relaxed);
         }

@@ -1,3 +1,6 @@
+//! The basic scenario: numbered samples go from the vendor's program to Tidewire, and the other
+//! way.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
@@ -5,7 +8,7 @@ use tidewire_bus::{InstanceState, RawWriter, Sample, WriteError, now_ns};
 use tidewire_idl::Encoding;
 use tidewire_qos::{Qos, Reliability};
 
-use super::{Model, Session, Vendor, assert_same, by_instance, in_encoding, option, take};
+use super::{Model, Session, Vendor, assert_same, by_instance, encoding_option, in_encoding, take};
 use crate::TIMEOUT;
 
 /// How many bytes the encapsulation header takes (RTPS 2.5, 10.2).
@@ -39,7 +42,8 @@ impl Load {
     }
 }
 
-/// Exchanges samples in both directions, and checks values, keys, order within instances and payload bytes.
+/// Exchanges samples in both directions, and checks values, keys, order within instances and
+/// payload bytes.
 ///
 /// # Panics
 /// Anything differs.
@@ -67,12 +71,17 @@ pub fn check_incoming(session: &Session, model: &Model, load: Load) {
     let topic = format!("theirs/{}_{}", model.alias, load.size);
     let reader = session.reader(model, &topic, &Qos::reliable());
     let peer = &session.peer;
-    peer.request(&format!("writer w {topic} {} {}", model.alias, option(load.encoding)), "created");
+    peer.request(
+        &format!("writer w {topic} {} {}", model.alias, encoding_option(load.encoding)),
+        "created",
+    );
     peer.request("await w 1", "matched");
     reader.wait_for_writers(1, TIMEOUT).expect("their writer is found");
+
     peer.send(&format!("write w 0 {} size={}", load.count, load.size));
     let samples = take(&reader, load.count as usize);
     peer.expect_event("written", TIMEOUT);
+
     check(model, &samples, load);
     assert_eq!(reader.lost(), 0);
     peer.request("close w", "closed");
@@ -87,32 +96,36 @@ pub fn check(model: &Model, samples: &[Sample], load: Load) {
     let got = by_instance(model, samples.iter().map(|sample| model.decode(&sample.payload)));
     assert_same(&got, &expected);
 
-    // Their serialiser and ours agree byte for byte.
-    let mut numbers = BTreeMap::<String, Vec<u32>>::new();
+    // The numbers of each instance's samples are stacked with the first on top.
+    let mut pending_numbers = BTreeMap::<String, Vec<u32>>::new();
     for i in (0..load.count).rev() {
-        numbers.entry(model.key(&model.json(i, 0))).or_default().push(i);
+        pending_numbers.entry(model.key(&model.json(i, 0))).or_default().push(i);
     }
+
     let mut hashes = BTreeMap::new();
     for sample in samples {
         assert_eq!(sample.info.state, InstanceState::Alive);
         assert!(sample.info.source_time > 1_700_000_000_000_000_000, "{}", sample.info.source_time);
         let key = model.key(&model.decode(&sample.payload));
-        let i = numbers.get_mut(&key).and_then(Vec::pop).expect("as many as were written");
-        let same = model.payload(i, load.size, load.encoding);
-        // A parameter list may be written in more than one way.
+        let i = pending_numbers.get_mut(&key).and_then(Vec::pop).expect("as many as were written");
+        let expected_bytes = model.payload(i, load.size, load.encoding);
+        // Their serialiser and ours agree byte for byte, except that a parameter list may be
+        // written in more than one way.
         if !model.mutable() {
-            assert_bytes(model, &sample.payload, &same, i);
+            assert_bytes(model, &sample.payload, &expected_bytes, i);
         }
+
         // Each instance has one key hash, and no other has it.
         let hash = *hashes.entry(key.clone()).or_insert(sample.info.key);
         assert_eq!(hash, sample.info.key, "key hash of {key}");
     }
+
     let different: BTreeSet<_> = hashes.values().collect();
     assert_eq!(different.len(), hashes.len(), "instances share a key hash");
 }
 
-/// RTPS aligns a payload to 4 bytes (RTPS 2.5, 9.4.5.4); some vendors let a reader see that. The two
-/// option bytes may give the amount of padding.
+/// RTPS aligns a payload to 4 bytes (RTPS 2.5, 9.4.5.4); some vendors let a reader see that. The
+/// two option bytes may give the amount of padding.
 fn unpadded(bytes: &[u8], length: usize) -> Vec<u8> {
     let extra = bytes.len().checked_sub(length);
     assert!(extra.is_some_and(|extra| extra < 4), "{} bytes, not {length}", bytes.len());
@@ -122,23 +135,24 @@ fn unpadded(bytes: &[u8], length: usize) -> Vec<u8> {
 }
 
 /// Asserts that sample `i` has the expected bytes, ignoring padding.
-pub(super) fn assert_bytes(model: &Model, got: &[u8], same: &[u8], i: u32) {
-    let differs = differing(model, &unpadded(got, same.len()), same);
+pub(super) fn assert_bytes(model: &Model, got: &[u8], expected: &[u8], i: u32) {
+    let differs = differing_offsets(model, &unpadded(got, expected.len()), expected);
     assert!(differs.is_empty(), "bytes {differs:?} of sample {i} differ");
 }
 
-/// The offsets at which `got` differs from `same`, ignoring alignment padding, in which Fast CDR leaves stale buffer contents.
-fn differing(model: &Model, got: &[u8], same: &[u8]) -> Vec<usize> {
-    let different = (0..same.len()).filter(|at| got[*at] != same[*at]);
-    different.filter(|at| !is_padding(model, same, *at)).collect()
+/// The offsets at which `got` differs from `same`, ignoring alignment padding, in which Fast CDR
+/// leaves stale buffer contents.
+fn differing_offsets(model: &Model, got: &[u8], expected: &[u8]) -> Vec<usize> {
+    let different = (0..expected.len()).filter(|offset| got[*offset] != expected[*offset]);
+    different.filter(|offset| !is_padding(model, expected, *offset)).collect()
 }
 
 /// Whether a byte is padding: the decoded value does not depend on it.
-fn is_padding(model: &Model, payload: &[u8], at: usize) -> bool {
+fn is_padding(model: &Model, payload: &[u8], offset: usize) -> bool {
     let mut other = payload.to_vec();
-    other[at] = !other[at];
+    other[offset] = !other[offset];
     let value = |payload| tidewire_idl::decode(&model.ty, payload).ok();
-    at >= ENCAPSULATION && value(&other) == value(payload)
+    offset >= ENCAPSULATION && value(&other) == value(payload)
 }
 
 /// RELIABLE, with time for the first sample: a reader on Cyclone DDS may need a second or two.
@@ -155,9 +169,13 @@ pub fn check_outgoing(session: &Session, model: &Model, load: Load) {
     let topic = format!("ours/{}_{}", model.alias, load.size);
     let writer = session.writer(model, &topic, &in_encoding(reliable_qos(), load.encoding));
     let peer = &session.peer;
-    peer.request(&format!("reader r {topic} {} {}", model.alias, option(load.encoding)), "created");
+    peer.request(
+        &format!("reader r {topic} {} {}", model.alias, encoding_option(load.encoding)),
+        "created",
+    );
     writer.wait_for_readers(1, TIMEOUT).expect("their reader is found");
     peer.request("await r 1", "matched");
+
     for i in 0..load.count {
         write(&writer, &model.payload(i, load.size, load.encoding));
     }
@@ -165,9 +183,11 @@ pub fn check_outgoing(session: &Session, model: &Model, load: Load) {
     let timeout = if load.size > 1 << 20 { 4 * TIMEOUT } else { TIMEOUT };
     let printed: Vec<Value> =
         (0..load.count).map(|_| peer.expect_event("received", timeout)).collect();
+
     let got = by_instance(model, printed.iter().map(|line| line["value"].clone()));
     let expected = by_instance(model, (0..load.count).map(|i| model.json(i, load.size)));
     assert_same(&got, &expected);
+    // The peer prints bytes in hexadecimal.
     for line in printed.iter().filter(|line| line["bytes"].is_string()) {
         let length = line["length"].as_u64().unwrap_or_default();
         assert_eq!(line["bytes"].as_str().map_or(0, str::len) as u64, 2 * length);
@@ -208,16 +228,20 @@ mod tests {
     #[test]
     fn only_padding_may_differ() {
         let model = Model::of("Valve");
-        let same = model.payload(184, 0, Encoding::XCDR1);
-        // "line-1" ends one byte before `number` is aligned; 4 bytes lie between the empty sequence and `opened`.
-        let gaps: Vec<_> = (0..same.len()).filter(|at| is_padding(&model, &same, *at)).collect();
+        let expected = model.payload(184, 0, Encoding::XCDR1);
+        // "line-1" ends one byte before `number` is aligned; 4 bytes lie between the empty sequence
+        // and `opened`.
+        let gaps: Vec<_> =
+            (0..expected.len()).filter(|offset| is_padding(&model, &expected, *offset)).collect();
         assert_eq!(gaps, [15_usize, 32, 33, 34, 35]);
-        let mut got = same.clone();
-        for at in gaps {
-            got[at] = 0xa5;
+
+        let mut got = expected.clone();
+        for offset in gaps {
+            got[offset] = 0xa5;
         }
-        assert!(differing(&model, &got, &same).is_empty());
+        assert!(differing_offsets(&model, &got, &expected).is_empty());
+
         got[16] ^= 1;
-        assert_eq!(differing(&model, &got, &same), [16_usize]);
+        assert_eq!(differing_offsets(&model, &got, &expected), [16_usize]);
     }
 }

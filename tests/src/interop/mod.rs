@@ -1,7 +1,11 @@
-//! Interoperability scenarios between Tidewire and other vendors' DDS programs in C and C++, the same for each [`Vendor`].
+//! Interoperability scenarios between Tidewire and other vendors' DDS programs in C and C++, the
+//! same for each [`Vendor`].
 //!
-//! The programs are in `tests/interop/native` and are built with the system compiler on first use. A scenario is skipped if the
-//! system does not package the vendor's DDS.
+//! The programs are in `tests/interop/native` and are built with the system compiler on first use.
+//! A scenario is skipped if the system does not package the vendor's DDS.
+//!
+//! The running program is the *peer*, which takes commands as [`NativePeer`] describes. Both sides
+//! compute sample number `i` of a type in the same way ([`Model`]), so each knows what to expect.
 
 mod evolve;
 mod exchange;
@@ -113,7 +117,8 @@ pub fn participant(domain: u16) -> Participant {
     builder.transports(Transports { dds: true, shm: false }).build().expect("the domain is joined")
 }
 
-/// The same on Cyclone, finding the participants of both [hosts](crate::TwoHosts) without multicast.
+/// The same on Cyclone, finding the participants of both [hosts](crate::TwoHosts) without
+/// multicast.
 ///
 /// # Panics
 /// The bus does not start.
@@ -154,10 +159,11 @@ pub fn take(reader: &RawReader, count: usize) -> Vec<Sample> {
             samples.push(sample);
             last_arrival = Instant::now();
         }
-        let (came, lost) = (samples.len(), reader.lost());
+        let received = samples.len();
+        let lost = reader.lost();
         assert!(
             last_arrival.elapsed() < TIMEOUT,
-            "only {came} of {count} samples came, {lost} lost"
+            "only {received} of {count} samples came, {lost} lost"
         );
     }
     samples
@@ -176,7 +182,7 @@ pub fn by_instance(
 }
 
 /// The peers' option for an encoding.
-fn option(encoding: Encoding) -> &'static str {
+fn encoding_option(encoding: Encoding) -> &'static str {
     match encoding.representation {
         Representation::Xcdr1 => "xcdr1",
         Representation::Xcdr2 => "xcdr2",

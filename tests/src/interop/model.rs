@@ -1,9 +1,12 @@
+//! The samples that Tidewire and the vendors' programs exchange. Each is computed from its number.
+
 use serde_json::{Value, json};
 use tidewire_idl::{Definition, Encoding, Extensibility, KeyReader, TypeHandle, TypeRegistry};
 
 use crate::root;
 
-/// A type of `tests/interop/works.idl`, and its samples as the native peers make them (`model.hpp`).
+/// A type of `tests/interop/works.idl`, and its samples as the native peers make them
+/// (`model.hpp`).
 #[derive(Clone, Debug)]
 pub struct Model {
     /// The peers' name for it, such as `OrderV1`.
@@ -17,7 +20,7 @@ pub struct Model {
 }
 
 impl Model {
-    /// The type the peers call `word`.
+    /// The type that the peers call `alias`.
     ///
     /// # Panics
     /// There is none.
@@ -75,19 +78,19 @@ impl Model {
         use tidewire_idl::Value as Field;
         let json = self.json(i, 0);
         let mut value = match self.alias {
-            // Octets are not shown as JSON.
-            "Frame" | "View" => Field::Struct(
-                json.as_object()
-                    .expect("a struct")
-                    .iter()
-                    .map(|(name, value)| {
-                        let number = value.as_u64().unwrap_or_default() as u32;
-                        (name.clone(), Field::U32(number))
-                    })
-                    .collect(),
-            ),
+            // The JSON of these has only a digest of `data`, and all their other members are
+            // numbers. `data` is filled in below.
+            "Frame" | "View" => {
+                let mut members = Vec::new();
+                for (name, value) in json.as_object().expect("a struct") {
+                    let number = value.as_u64().unwrap_or_default() as u32;
+                    members.push((name.clone(), Field::U32(number)));
+                }
+                Field::Struct(members)
+            }
             _ => Field::from_json(&self.ty, &json).expect("samples fit their type"),
         };
+
         if let Field::Struct(members) = &mut value
             && let Some((_, data)) = members.iter_mut().find(|(name, _)| name == "data")
         {
@@ -118,14 +121,15 @@ impl Model {
 
     /// The key of a sample in JSON, as text to sort by; empty without a key.
     pub fn key(&self, sample: &Value) -> String {
+        if !self.keyed {
+            return String::new();
+        }
+
         let keys = match self.alias {
             "View" => &["camera"][..],
             "OrderV1" | "OrderV2" => &["id"],
             _ => &["line", "number"],
         };
-        if !self.keyed {
-            return String::new();
-        }
         keys.iter().filter_map(|key| Some(format!("{key}={} ", sample.get(key)?))).collect()
     }
 }
@@ -140,6 +144,7 @@ pub fn octets(data: &[u8]) -> Value {
 
 /// The octets of sample number `i`: no two samples alike, and no two blocks of one.
 pub fn pattern(i: u32, size: usize) -> Vec<u8> {
+    // This linear congruential generator must match that of the peers.
     let mut state = i.wrapping_mul(2_654_435_761).wrapping_add(1);
     std::iter::repeat_with(|| {
         state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);

@@ -1,3 +1,5 @@
+//! Builds the programs on other vendors' DDS, and talks to them.
+
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -93,12 +95,12 @@ impl Vendor {
 fn compile(recipe: &Recipe) -> PathBuf {
     let dir = crate::binary().with_file_name("interop");
     std::fs::create_dir_all(&dir).expect("the target directory can be written");
+
     // Tests of other processes may want the same program.
-    let lock = std::fs::File::create(dir.join(format!("{}.lock", recipe.program)));
-    lock.and_then(|file| file.lock().map(|()| file)).map_or_else(
-        |error| panic!("cannot lock {}: {error}", dir.display()),
-        |_held| build_in(&dir, recipe),
-    )
+    let _lock = std::fs::File::create(dir.join(format!("{}.lock", recipe.program)))
+        .and_then(|file| file.lock().map(|()| file))
+        .unwrap_or_else(|error| panic!("cannot lock {}: {error}", dir.display()));
+    build_in(&dir, recipe)
 }
 
 /// Builds the C program `tests/interop/native/NAME.c`, which needs no package.
@@ -109,44 +111,51 @@ pub fn compile_c(name: &'static str) -> PathBuf {
     compile(&Recipe { program: name, header: "", package: "", libraries: &[], idl: &[] })
 }
 
+/// Generates C for an IDL file in the folder `generated`, and returns its object file.
+fn compile_idl(idl: &Path, generated: &Path) -> PathBuf {
+    let stem = idl.file_stem().and_then(|stem| stem.to_str()).expect("an IDL file has a name");
+    let object = generated.join(stem).with_extension("o");
+    run(Command::new("idlc").arg("-I").arg(ros_idl()).arg(idl).current_dir(generated));
+    run(Command::new("cc")
+        .args(["-O1", "-c"])
+        .arg(generated.join(stem).with_extension("c"))
+        .arg("-o")
+        .arg(&object));
+    object
+}
+
+/// The compiler for `SOURCE.c` if that exists, and for `SOURCE.cpp` otherwise.
+fn compiler_for(source: &Path) -> Command {
+    let c_file = source.with_extension("c");
+    if c_file.exists() {
+        let mut compiler = Command::new("cc");
+        compiler.arg(c_file);
+        compiler
+    } else {
+        let mut compiler = Command::new("c++");
+        compiler.arg("-std=c++17").arg(source.with_extension("cpp"));
+        compiler
+    }
+}
+
+/// The program's name has a hash of its sources, so one that exists is up to date.
 fn build_in(dir: &Path, recipe: &Recipe) -> PathBuf {
     let sources = root().join("tests/interop/native");
     let program = dir.join(format!("{}-{:016x}", recipe.program, digest(&sources, recipe)));
     if program.exists() {
         return program;
     }
-    let made = dir.join(format!("{}-idl", recipe.program));
-    std::fs::create_dir_all(&made).expect("the target directory can be written");
-    let mut objects = Vec::new();
-    for idl in recipe.idl {
-        let idl = root().join(idl);
-        let stem = idl.file_stem().and_then(|stem| stem.to_str()).expect("an IDL file has a name");
-        let object = made.join(stem).with_extension("o");
-        run(Command::new("idlc").arg("-I").arg(ros_idl()).arg(&idl).current_dir(&made));
-        run(Command::new("cc")
-            .args(["-O1", "-c"])
-            .arg(made.join(stem).with_extension("c"))
-            .arg("-o")
-            .arg(&object));
-        objects.push(object);
-    }
+
+    let generated = dir.join(format!("{}-idl", recipe.program));
+    std::fs::create_dir_all(&generated).expect("the target directory can be written");
+    let objects: Vec<PathBuf> =
+        recipe.idl.iter().map(|idl| compile_idl(&root().join(idl), &generated)).collect();
+
+    // An interrupted build must leave nothing under the final name.
     let partial = program.with_extension("partial");
-    let source = sources.join(recipe.program);
-    let mut compiler = match source.with_extension("c") {
-        c if c.exists() => {
-            let mut compiler = Command::new("cc");
-            compiler.arg(c);
-            compiler
-        }
-        _ => {
-            let mut compiler = Command::new("c++");
-            compiler.arg("-std=c++17").arg(source.with_extension("cpp"));
-            compiler
-        }
-    };
-    run(compiler
+    run(compiler_for(&sources.join(recipe.program))
         .args(["-O1", "-Wall", "-Wextra", "-I"])
-        .arg(&made)
+        .arg(&generated)
         .args(&objects)
         .arg("-o")
         .arg(&partial)
@@ -174,7 +183,12 @@ fn digest(sources: &Path, recipe: &Recipe) -> u64 {
     hasher.finish()
 }
 
-/// A running program of `tests/interop/native`. `script.hpp` there describes its commands.
+/// A running program of `tests/interop/native`. It answers each command with a JSON line whose
+/// `event` says what it has done. `script.hpp` there describes them all; the usual ones are:
+///
+/// - `writer ID TOPIC TYPE` and `reader ID TOPIC TYPE` create an endpoint.
+/// - `await ID N` waits until the endpoint has `N` matches.
+/// - `write ID FROM COUNT` writes numbered samples.
 pub struct NativePeer {
     child: Child,
 }
@@ -210,12 +224,12 @@ impl NativePeer {
     /// # Panics
     /// The program reports an error, or prints nothing for `limit`.
     pub fn expect_event(&self, event: &str, limit: Duration) -> Value {
-        let is = |line: &str| {
+        let is_wanted = |line: &str| {
             let value: Value = serde_json::from_str(line).unwrap_or_default();
             assert!(value["event"] != "error", "the peer says: {line}");
             value["event"] == event
         };
-        let line = self.child.line_where(limit, is);
+        let line = self.child.line_where(limit, is_wanted);
         serde_json::from_str(&line).expect("just parsed")
     }
 

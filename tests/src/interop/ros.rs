@@ -1,17 +1,20 @@
-use serde_json::json;
+//! Scenarios in which the vendor's program imitates a ROS 2 process, with its topic names, types
+//! and announcements of nodes.
+
+use serde_json::{Value, json};
 use tidewire_bus::RawTopic;
 use tidewire_bus::testing::free_domain;
 use tidewire_idl::Encoding;
 use tidewire_qos::Qos;
 
 use super::tools::recorded;
-use super::{Vendor, participant};
-use crate::{Child, TIMEOUT, cli, text, tidewire, until, wait_for};
+use super::{NativePeer, Vendor, participant};
+use crate::{Child, CommandOutput, TIMEOUT, cli, text, tidewire, until, wait_for};
 
 impl Vendor {
-    /// The peers' name for the type of `ros_discovery_info` on this vendor's DDS: with 24-byte GUIDs, as until Humble, or 16-byte
-    /// ones.
-    const fn graph(self) -> &'static str {
+    /// The peers' name for the type of `ros_discovery_info` on this vendor's DDS: with 24-byte
+    /// GUIDs, as until Humble, or 16-byte ones.
+    const fn graph_type(self) -> &'static str {
         match self {
             Self::FastDds => "Graph",
             Self::Cyclone010 => "Graph16",
@@ -27,7 +30,7 @@ pub fn a_ros_talker_is_understood(vendor: Vendor) {
     // Debian's Fast DDS 2.9.1 is built with assertions, and one of its statistics module ends the
     // process now and then when participants come and go quickly: that proves nothing about us.
     for _ in 0..3 {
-        let Err(panic) = std::panic::catch_unwind(|| talker(vendor)) else { return };
+        let Err(panic) = std::panic::catch_unwind(|| check_talker(vendor)) else { return };
         let message = panic.downcast_ref::<String>().map_or("", String::as_str);
         if vendor != Vendor::FastDds || !message.ends_with("its output ended") {
             std::panic::resume_unwind(panic);
@@ -37,24 +40,64 @@ pub fn a_ros_talker_is_understood(vendor: Vendor) {
     panic!("the Fast DDS program aborts every time");
 }
 
-fn talker(vendor: Vendor) {
+/// Runs `tidewire` in one domain.
+struct DomainTools {
+    domain: String,
+}
+
+impl DomainTools {
+    fn run(&self, args: &[&str]) -> CommandOutput {
+        cli(&[args, &["--domain", &self.domain]].concat())
+    }
+
+    fn json(&self, args: &[&str]) -> Value {
+        self.run(&[args, &["--json"]].concat()).succeeds().json()
+    }
+
+    fn start(&self, args: &[&str]) -> Child {
+        Child::spawn(tidewire(args).args(["--domain", &self.domain]))
+    }
+
+    /// Repeats a command until it shows `node`. Each run discovers the peer anew, and on a busy
+    /// machine may stop before it has heard of the nodes.
+    fn run_until_shown(&self, args: &[&str], node: &str) -> CommandOutput {
+        wait_for(&format!("{args:?} shows {node}"), || {
+            let output = self.run(args);
+            output.out.contains(node).then_some(output)
+        })
+        .succeeds()
+    }
+}
+
+fn check_talker(vendor: Vendor) {
     let domain = free_domain();
     let Some(peer) = vendor.start_ros(domain) else { return };
-    let number = domain.to_string();
-    let on = ["--domain", &number];
-    let tool = |args: &[&str]| cli(&[args, &on].concat()).succeeds();
-    let json = |args: &[&str]| tool(&[args, &["--json"]].concat()).json();
+    let tools = DomainTools { domain: domain.to_string() };
+    announce_two_nodes(&peer, vendor);
+
+    check_topics(&tools, vendor);
+    check_nodes(&tools);
+    check_samples(&tools, peer);
+}
+
+fn announce_two_nodes(peer: &NativePeer, vendor: Vendor) {
     peer.request("writer chatter rt/chatter String keep_last=20", "created");
     peer.request("writer imu rt/imu Imu best_effort keep_last=5", "created");
     peer.request("reader cmd rt/cmd String keep_last=10", "created");
-    let create =
-        format!("writer graph ros_discovery_info {} transient_local keep_last=1", vendor.graph());
+
+    let create = format!(
+        "writer graph ros_discovery_info {} transient_local keep_last=1",
+        vendor.graph_type()
+    );
     peer.request(&create, "created");
     peer.request("node / talker writers=chatter readers=cmd", "noted");
     peer.request("node /arm driver writers=imu", "noted");
     peer.request("write graph 0 1", "written");
+}
 
-    let (string, imu) = (json!("std_msgs/msg/String"), json!("sensor_msgs/msg/Imu"));
+fn check_topics(tools: &DomainTools, vendor: Vendor) {
+    let string = json!("std_msgs/msg/String");
+    let imu = json!("sensor_msgs/msg/Imu");
     let expected = [
         json!({ "topic": "/chatter", "type": string, "known": true }),
         json!({ "topic": "/cmd", "type": string, "known": true }),
@@ -62,48 +105,52 @@ fn talker(vendor: Vendor) {
     ];
     // Discovery may take longer than the tool waits.
     until("all topics are listed by their ROS names", || {
-        let list = json(&["topic", "list", "--ros"]);
+        let list = tools.json(&["topic", "list", "--ros"]);
         let topics = list.as_array().into_iter().flatten();
-        let printed = topics
-            .map(|t| json!({ "topic": t["topic"], "type": t["type"], "known": t["type_known"] }));
+        let printed = topics.map(|topic| {
+            let known = &topic["type_known"];
+            json!({ "topic": topic["topic"], "type": topic["type"], "known": known })
+        });
         printed.eq(expected.iter().cloned())
     });
 
-    // Each tool discovers the peer anew, and on a busy machine may stop before it has heard of the nodes.
-    let discovered = |args: &[&str], node: &str| {
-        wait_for(&format!("{args:?} shows {node}"), || {
-            Some(cli(&[args, &on].concat())).filter(|output| output.out.contains(node))
-        })
-        .succeeds()
-    };
-    let info = discovered(&["topic", "info", "rt/chatter", "--json"], "/talker").json();
+    let info = tools.run_until_shown(&["topic", "info", "rt/chatter", "--json"], "/talker").json();
     assert_eq!(info["writers"][0]["ros_node"], "/talker", "{info}");
-    let info = discovered(&["topic", "info", "--ros", "/imu", "--json"], "/arm/driver").json();
+    let info =
+        tools.run_until_shown(&["topic", "info", "--ros", "/imu", "--json"], "/arm/driver").json();
     assert_eq!(info["writers"][0]["ros_node"], "/arm/driver", "{info}");
-    assert_eq!((&info["topic"], &info["type"]), (&json!("/imu"), &imu), "{info}");
-    // One tool less for Fast DDS: see above.
+    assert_eq!(info["topic"], "/imu", "{info}");
+    assert_eq!(info["type"], imu, "{info}");
+
+    // Fast DDS is spared one participant, since each may make it abort.
     if vendor != Vendor::FastDds {
-        let hz = json(&["topic", "hz", "--ros", "chatter", "--for", "100ms"]);
+        let hz = tools.json(&["topic", "hz", "--ros", "chatter", "--for", "100ms"]);
         assert_eq!(hz["topic"], "/chatter", "{hz}");
     }
-    let shown = discovered(&["topic", "info", "--ros", "chatter"], "/talker").out;
+    let shown = tools.run_until_shown(&["topic", "info", "--ros", "chatter"], "/talker").out;
     assert!(shown.contains("topic: /chatter") && shown.contains("  /talker"), "{shown}");
+}
 
-    let nodes = discovered(&["node", "list", "--json"], "/talker").json();
+fn check_nodes(tools: &DomainTools) {
+    let nodes = tools.run_until_shown(&["node", "list", "--json"], "/talker").json();
     assert_eq!(nodes[0]["ros_nodes"], json!(["/talker", "/arm/driver"]), "{nodes}");
-    let node = discovered(&["node", "info", "/arm/driver"], "/talker").out;
+
+    let node = tools.run_until_shown(&["node", "info", "/arm/driver"], "/talker").out;
     assert!(
         node.contains("rt/imu") && node.contains("ROS 2 nodes: /talker, /arm/driver"),
         "{node}"
     );
+}
 
+/// Echoes and records what the peer writes, and ends the peer.
+fn check_samples(tools: &DomainTools, peer: NativePeer) {
     let scratch = tempfile::tempdir().expect("the temporary directory can be written");
     let dir = scratch.path().join("recording");
-    let start = |args: &[&str]| Child::spawn(tidewire(args).args(on));
-    let mut recorder = start(&["record", "--ros", "/chatter", "-o", text(&dir)]);
-    let echo = start(&["topic", "echo", "--ros", "/chatter", "-n", "20", "--json"]);
+    let mut recorder = tools.start(&["record", "--ros", "/chatter", "-o", text(&dir)]);
+    let echo = tools.start(&["topic", "echo", "--ros", "/chatter", "-n", "20", "--json"]);
     peer.request("await chatter 2", "matched");
     std::thread::sleep(std::time::Duration::from_millis(500));
+
     peer.request("write chatter 0 20 gap_us=1000", "written");
     for i in 0..20 {
         let line = echo.json_line();
@@ -114,7 +161,7 @@ fn talker(vendor: Vendor) {
     let sql = "SELECT count(*) AS n, max(data) AS last FROM \"rt/chatter\"";
     assert_eq!(crate::query(&dir, sql), json!([{ "n": 20, "last": "Hello World: 9" }]));
 
-    let echo = start(&["topic", "echo", "rt/imu", "-n", "1", "--json"]);
+    let echo = tools.start(&["topic", "echo", "rt/imu", "-n", "1", "--json"]);
     peer.request("await imu 1", "matched");
     peer.request("write imu 0 300 gap_us=5000", "written");
     let line = echo.json_line();
@@ -144,6 +191,7 @@ pub fn a_ros_listener_receives_our_samples(vendor: Vendor) {
     peer.request("reader r rt/chatter String keep_last=10", "created");
     writer.wait_for_readers(1, TIMEOUT).expect("their reader is found");
     peer.request("await r 1", "matched");
+
     for i in 0..20 {
         let json = json!({ "data": format!("Hello ROS: {i}") });
         let value = tidewire_idl::Value::from_json(&string, &json).expect("a string");
