@@ -1,5 +1,7 @@
-//! A recorder whose disk stalls, beside the writers of Cyclone DDS and of ROS 2. Each test has a process, and so a memory budget, of
-//! its own.
+//! A recorder whose disk stalls, beside the writers of Cyclone DDS and of ROS 2: a KEEP_ALL writer
+//! waits for it, and what other writers lose is counted.
+//!
+//! The recorder runs inside the test. Each test has a process, and so a memory budget, of its own.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -15,8 +17,10 @@ use tidewire_store::{
 };
 use tidewire_tests::{Child, Peer, until};
 
-/// A reader withholds acknowledgments at 16 MiB, and refuses samples at half of this.
+/// The memory budget of the process. A reader refuses samples at half of it.
 const BUDGET_BYTES: usize = 40 << 20;
+
+/// A reader withholds acknowledgments once it holds this much.
 const BEHIND_BYTES: usize = 16 << 20;
 
 /// A writer that is not held up overflows the budget many times over in this time.
@@ -26,9 +30,9 @@ const DDSPERF_TOPIC: &str = "DDSPerfRDataKS";
 
 /// Appends stall while it is locked for writing.
 #[derive(Clone, Debug, Default)]
-struct Disk(Arc<RwLock<()>>);
+struct StallingDisk(Arc<RwLock<()>>);
 
-impl WriteHook for Disk {
+impl WriteHook for StallingDisk {
     fn watches(&self, _: &TableName) -> bool {
         false
     }
@@ -42,26 +46,36 @@ impl WriteHook for Disk {
     }
 }
 
-impl Inspect for Disk {
+impl Inspect for StallingDisk {
     fn passes(&mut self, _: &Sample, _: &mut Batch) -> bool {
         drop(self.0.read());
         true
     }
 }
 
-/// Records a topic through a stall. Returns how many samples the recorder has counted as lost, after checking that against the gaps in
-/// the writer's sequence numbers.
-fn lost_in_a_stall(topic: &str, never_blocks: bool, start_writer: impl Fn(u16) -> Child) -> u64 {
+/// Whether the recorder may hold up the writers of the topic.
+#[derive(Clone, Copy, PartialEq)]
+enum Blocking {
+    Allowed,
+    Never,
+}
+
+/// Records a topic through a stall. Returns how many samples the recorder has counted as lost,
+/// after checking that against the gaps in the writer's sequence numbers.
+fn lost_in_a_stall(topic: &str, blocking: Blocking, start_writer: impl Fn(u16) -> Child) -> u64 {
     tidewire_memory::set_budget(BUDGET_BYTES);
     let domain = free_domain();
     let dir = tempfile::tempdir().unwrap();
-    let disk = Disk::default();
+    let disk = StallingDisk::default();
     let store = Store::open(dir.path(), Default::default()).unwrap();
     store.set_write_hook(Arc::new(disk.clone()));
+
     let bus = Participant::builder().domain(domain).dds(Backend::Cyclone).build().unwrap();
     let options = CaptureOptions { topics: vec![topic.to_owned()], ..Default::default() };
     let mut start = StartOptions::default();
-    start.never_block.extend(never_blocks.then(|| topic.to_owned()));
+    if blocking == Blocking::Never {
+        start.never_block.push(topic.to_owned());
+    }
     let types = tidewire_types::registry();
     let recorder = Recorder::start_with_options(&bus, store, options, types, start).unwrap();
     let recorded = || recorder.stats().topics.first().map_or(0, |topic| topic.recorded);
@@ -75,7 +89,8 @@ fn lost_in_a_stall(topic: &str, never_blocks: bool, start_writer: impl Fn(u16) -
     });
     std::thread::sleep(STALL);
     assert!(tidewire_memory::used() < BUDGET_BYTES);
-    let stalled_at = tidewire_bus::now_ns();
+
+    let resumed_at = tidewire_bus::now_ns();
     let recorded_before = recorded();
     drop(stall);
     until("the backlog and more", || recorded() > recorded_before + 10_000);
@@ -84,47 +99,53 @@ fn lost_in_a_stall(topic: &str, never_blocks: bool, start_writer: impl Fn(u16) -
     let recording = StoreReader::open(dir.path()).unwrap();
     let read = recording.merged_at(&[topic], None, None, None).unwrap();
     let samples: Vec<Sample> = read.map(|row| row.unwrap().1).collect();
-    assert!(samples.last().unwrap().info.reception_time > stalled_at, "the writer goes on");
+    assert!(samples.last().unwrap().info.reception_time > resumed_at, "the writer goes on");
     let numbers = samples.iter().map(|sample| sample.info.sequence);
     let span = numbers.clone().max().unwrap() - numbers.min().unwrap() + 1;
     assert_eq!(span - samples.len() as u64, lost);
     lost
 }
 
-fn lost_of_ddsperf(history: &str, never_blocks: bool) -> Option<u64> {
+/// `history` is `all` or a depth. Returns `None` if `ddsperf` is not installed.
+fn lost_from_ddsperf(history: &str, blocking: Blocking) -> Option<u64> {
     let program = Peer::program("ddsperf")?;
-    Some(lost_in_a_stall(DDSPERF_TOPIC, never_blocks, |domain| {
+    Some(lost_in_a_stall(DDSPERF_TOPIC, blocking, |domain| {
         let mut command = Command::new(&program);
         command.args(["-i", &domain.to_string(), "-k", history, "-D", "120"]);
         Child::spawn(command.args(["pub", "300Hz", "burst", "10", "size", "8k"]))
     }))
 }
 
-fn lost_of_ros(history: &str) -> u64 {
-    lost_in_a_stall("rt/flood", false, |domain| Peer::ros("kilted", domain, &["flood", history]))
+fn lost_from_ros(history: &str) -> u64 {
+    lost_in_a_stall("rt/flood", Blocking::Allowed, |domain| {
+        Peer::ros("kilted", domain, &["flood", history])
+    })
 }
 
 #[test]
 fn a_keep_all_writer_of_cyclone_dds_waits() {
-    lost_of_ddsperf("all", false).inspect(|lost| assert_eq!(*lost, 0));
+    let Some(lost) = lost_from_ddsperf("all", Blocking::Allowed) else { return };
+    assert_eq!(lost, 0);
 }
 
 #[test]
 fn a_keep_last_writer_of_cyclone_dds_goes_on() {
-    lost_of_ddsperf("100", false).inspect(|lost| assert!(*lost > 0));
+    let Some(lost) = lost_from_ddsperf("100", Blocking::Allowed) else { return };
+    assert!(lost > 0);
 }
 
 #[test]
 fn a_keep_all_writer_goes_on_if_its_topic_never_blocks() {
-    lost_of_ddsperf("all", true).inspect(|lost| assert!(*lost > 0));
+    let Some(lost) = lost_from_ddsperf("all", Blocking::Never) else { return };
+    assert!(lost > 0);
 }
 
 #[test]
 fn a_keep_all_publisher_of_ros_2_waits() {
-    assert_eq!(lost_of_ros("all"), 0);
+    assert_eq!(lost_from_ros("all"), 0);
 }
 
 #[test]
 fn a_keep_last_publisher_of_ros_2_goes_on() {
-    assert!(lost_of_ros("100") > 0);
+    assert!(lost_from_ros("100") > 0);
 }

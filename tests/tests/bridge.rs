@@ -1,4 +1,8 @@
 //! Bridges between two sites with a DDS domain each, over zenoh: directly and through a router.
+//!
+//! The sites are the plant and the exchange, and their bridges run on threads of the test. The
+//! samples are [`Anomaly`] values, whose `point` selects the instance and whose `score` serves as a
+//! serial number. A sample "crosses" when it reaches the other site.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -15,6 +19,9 @@ use tidewire_skip::ChildProgram;
 use tidewire_tests::{Child, Peer, SlowLink, TIMEOUT, free_port, participant, tidewire, until};
 use tidewire_types::event::Anomaly;
 
+/// A rate, in bytes a second, for tests that are not about bandwidth.
+const FAST_LINK: u64 = 256 << 20;
+
 /// A bridge on a thread; stopped and joined when dropped.
 struct Bridge {
     stop: Arc<AtomicBool>,
@@ -26,27 +33,41 @@ impl Bridge {
     fn start(options: BridgeOptions) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let stats = Arc::new(BridgeStats::default());
-        let (up, ready) = std::sync::mpsc::channel();
+        let (report_ready, ready) = std::sync::mpsc::channel();
         let thread = std::thread::spawn({
-            let (stop, stats) = (stop.clone(), stats.clone());
+            let stop = stop.clone();
+            let stats = stats.clone();
             move || {
                 let types = tidewire_types::registry();
-                let ready = || up.send(()).unwrap();
+                let ready = || report_ready.send(()).unwrap();
                 tidewire_bridge::run(&options, &types, &stop, &stats, ready).unwrap();
             }
         });
         ready.recv_timeout(TIMEOUT).expect("the bridge starts");
         Self { stop, stats, thread: Some(thread) }
     }
+
+    /// The number of other sites that it is connected to.
+    fn site_count(&self) -> usize {
+        self.stats.sites.lock().len()
+    }
 }
 
 impl Drop for Bridge {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        self.thread.take().into_iter().for_each(|thread| thread.join().unwrap());
+        if let Some(thread) = self.thread.take() {
+            thread.join().unwrap();
+        }
     }
 }
 
+struct Bridges {
+    plant: Bridge,
+    exchange: Bridge,
+}
+
+/// The test's own participant in the domain of each site.
 struct Sites {
     plant: Participant,
     exchange: Participant,
@@ -55,10 +76,8 @@ struct Sites {
 impl Sites {
     fn new() -> Self {
         let domains = [free_domain(), free_domain()];
-        let (plant, exchange) = (
-            participant(domains[0], "plant/detector"),
-            participant(domains[1], "exchange/detector"),
-        );
+        let plant = participant(domains[0], "plant/detector");
+        let exchange = participant(domains[1], "exchange/detector");
         Self { plant, exchange }
     }
 
@@ -74,14 +93,13 @@ impl Sites {
     }
 }
 
-/// Bridges of plant and exchange, directly.
-fn joined(sites: &Sites) -> [Bridge; 2] {
+fn connect_directly(sites: &Sites) -> Bridges {
     let endpoint = format!("tcp/127.0.0.1:{}", free_port());
     let plant =
         Bridge::start(BridgeOptions { listen: vec![endpoint.clone()], ..sites.options("plant") });
     let exchange =
         Bridge::start(BridgeOptions { connect: vec![endpoint], ..sites.options("exchange") });
-    [plant, exchange]
+    Bridges { plant, exchange }
 }
 
 fn anomaly(point: &str, score: f64) -> Anomaly {
@@ -90,6 +108,19 @@ fn anomaly(point: &str, score: f64) -> Anomaly {
 
 fn take(reader: &Reader<Anomaly>) -> Anomaly {
     reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses").data
+}
+
+fn write_numbered(writer: &Writer<Anomaly>, numbers: std::ops::Range<u32>) {
+    for number in numbers {
+        writer.write(&anomaly("news", f64::from(number))).unwrap();
+    }
+}
+
+#[track_caller]
+fn assert_numbers_arrive(reader: &Reader<Anomaly>, numbers: std::ops::Range<u32>) {
+    for number in numbers {
+        assert_eq!(take(reader).score, f64::from(number));
+    }
 }
 
 /// Asserts that a sample written now is the next one that each reader gets.
@@ -106,19 +137,24 @@ fn assert_nothing_more(writer: &Writer<Anomaly>, readers: &[&Reader<Anomaly>]) {
 #[test]
 fn the_first_sample_of_a_new_topic_reaches_a_remote_follower() {
     let sites = Sites::new();
-    let bridges = joined(&sites);
-    until("the bridges connect", || bridges.iter().all(|b| b.stats.sites.lock().len() == 1));
+    let bridges = connect_directly(&sites);
+    until("the bridges connect", || {
+        bridges.plant.site_count() == 1 && bridges.exchange.site_count() == 1
+    });
     let _follower = sites.exchange.follow_topics(&["shared*"], &[""; 0]).unwrap();
+
     let names = ["shared/a", "shared/b", "shared/c"];
     std::thread::scope(|scope| {
         for name in names {
-            let (plant, exchange) = (&sites.plant, &sites.exchange);
+            let plant = &sites.plant;
+            let exchange = &sites.exchange;
             let recorder = scope.spawn(move || {
                 let topic = exchange.find_topic(name, TIMEOUT).unwrap();
                 let reader = exchange.raw_reader(&topic, &Qos::reliable()).unwrap();
                 let first = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses");
                 Anomaly::decode(&first.payload).unwrap().score
             });
+
             let writer = plant.writer::<Anomaly>(name, &Qos::reliable()).unwrap();
             assert!(writer.wait_for_followers(TIMEOUT));
             for score in [1.0, 2.0] {
@@ -129,8 +165,8 @@ fn the_first_sample_of_a_new_topic_reaches_a_remote_follower() {
     });
 }
 
-/// Both directions, once each, nothing comes back.
-fn crosses_both_ways(sites: &Sites) {
+/// Asserts that a sample of each site reaches the other once, and does not come back.
+fn assert_crosses_both_ways(sites: &Sites) {
     let qos = Qos::event();
     let plant_in = sites.plant.reader::<Anomaly>("anomaly", &qos).unwrap();
     let exchange_in = sites.exchange.reader::<Anomaly>("anomaly", &qos).unwrap();
@@ -146,6 +182,7 @@ fn crosses_both_ways(sites: &Sites) {
     exchange_out.write(&anomaly("exchange/gateway", 4.0)).unwrap();
     assert_eq!(take(&exchange_in).point, "exchange/gateway");
     assert_eq!(take(&plant_in).point, "exchange/gateway");
+
     for writer in [&plant_out, &exchange_out] {
         assert_nothing_more(writer, &[&plant_in, &exchange_in]);
     }
@@ -154,35 +191,37 @@ fn crosses_both_ways(sites: &Sites) {
 #[test]
 fn peers_carry_a_topic_both_ways_once() {
     let sites = Sites::new();
-    let _bridges = joined(&sites);
-    crosses_both_ways(&sites);
+    let _bridges = connect_directly(&sites);
+    assert_crosses_both_ways(&sites);
 }
 
 #[test]
 fn clients_meet_at_a_router_and_survive_its_restart() {
     let sites = Sites::new();
     let endpoint = format!("tcp/127.0.0.1:{}", free_port());
-    let router = |endpoint: &str| {
+    let start_router = |endpoint: &str| {
         let router = Child::spawn(Peer::python("router.py").arg(endpoint));
         router.event("ready", TIMEOUT);
         router
     };
-    let first = router(&endpoint);
-    let client = |site: &str| {
+    let first = start_router(&endpoint);
+    let start_client = |site: &str| {
         Bridge::start(BridgeOptions {
             mode: Mode::Client,
             connect: vec![endpoint.clone()],
             ..sites.options(site)
         })
     };
-    let (_plant, _exchange) = (client("plant"), client("exchange"));
-    crosses_both_ways(&sites);
+    let _plant = start_client("plant");
+    let _exchange = start_client("exchange");
+    assert_crosses_both_ways(&sites);
 
     drop(first);
-    let _second = router(&endpoint);
+    let _second = start_router(&endpoint);
     let qos = Qos::event();
     let reader = sites.exchange.reader::<Anomaly>("anomaly", &qos).unwrap();
     let writer = sites.plant.writer::<Anomaly>("anomaly", &qos).unwrap();
+
     let deadline = Instant::now() + TIMEOUT;
     // The bridges reconnect by themselves. Samples written before that are not forwarded.
     for round in 0.. {
@@ -195,8 +234,9 @@ fn clients_meet_at_a_router_and_survive_its_restart() {
     }
 }
 
-/// Writes four instances before the other site connects, and checks that it gets the last sample of each.
-fn late_with_history(sites: &Sites, writer: &Writer<Anomaly>) -> (Reader<Anomaly>, [Bridge; 2]) {
+/// Writes four instances before the other site connects, and checks that it gets the last sample of
+/// each.
+fn connect_late(sites: &Sites, writer: &Writer<Anomaly>) -> (Reader<Anomaly>, Bridges) {
     let endpoint = format!("tcp/127.0.0.1:{}", free_port());
     let plant =
         Bridge::start(BridgeOptions { listen: vec![endpoint.clone()], ..sites.options("plant") });
@@ -204,13 +244,15 @@ fn late_with_history(sites: &Sites, writer: &Writer<Anomaly>) -> (Reader<Anomaly
         writer.write(&anomaly(&format!("plant/pump{i}"), 1.0)).unwrap();
     }
     until("the bridge reads its own site", || plant.stats.taken.load(Ordering::Relaxed) >= 4);
+
     let exchange =
         Bridge::start(BridgeOptions { connect: vec![endpoint], ..sites.options("exchange") });
     let reader = sites.exchange.reader::<Anomaly>("anomaly", &Qos::event()).unwrap();
+
     let mut points: Vec<String> = (0..4).map(|_| take(&reader).point).collect();
     points.sort();
     assert_eq!(points, ["plant/pump0", "plant/pump1", "plant/pump2", "plant/pump3"]);
-    (reader, [plant, exchange])
+    (reader, Bridges { plant, exchange })
 }
 
 #[test]
@@ -218,9 +260,10 @@ fn a_late_site_gets_the_history_of_each_instance_and_disposes_cross() {
     let sites = Sites::new();
     let qos = Qos::event();
     let writer = sites.plant.writer::<Anomaly>("anomaly", &qos).unwrap();
-    let (reader, _bridges) = late_with_history(&sites, &writer);
+    let (reader, _bridges) = connect_late(&sites, &writer);
 
     writer.dispose(&anomaly("plant/pump2", 0.0)).unwrap();
+
     let deadline = Instant::now() + TIMEOUT;
     let (info, key) = loop {
         match reader.take_change().unwrap() {
@@ -245,23 +288,29 @@ fn instances_of_a_known_type_are_distinguished_over_dds() {
         .build()
         .unwrap();
     let writer = dds_only.writer::<Anomaly>("anomaly", &Qos::event()).unwrap();
-    late_with_history(&sites, &writer);
+
+    connect_late(&sites, &writer);
 }
 
 #[test]
 fn a_denied_topic_is_not_forwarded() {
     let sites = Sites::new();
     let qos = Qos::event();
-    let _bridges = joined(&sites);
+    let _bridges = connect_directly(&sites);
     let reader = |topic: &str| sites.exchange.reader::<Anomaly>(topic, &qos).unwrap();
     let writer = |topic: &str| sites.plant.writer::<Anomaly>(topic, &qos).unwrap();
-    let (open, secret, other) = (reader("shared/open"), reader("shared/secret"), reader("private"));
+    let open = reader("shared/open");
+    let secret = reader("shared/secret");
+    let other = reader("private");
     let writers = [writer("shared/secret"), writer("private"), writer("shared/open")];
+
     for writer in &writers {
         writer.write(&anomaly("plant/pump1", 1.0)).unwrap();
     }
+
     assert_eq!(take(&open).point, "plant/pump1");
-    assert_nothing_more(&writers[2], &[&open]);
+    let [.., open_writer] = &writers;
+    assert_nothing_more(open_writer, &[&open]);
     for (writer, reader) in writers.iter().zip([secret, other]) {
         assert_eq!(writer.matched_readers(), 0, "the bridge reads a topic that must not cross");
         assert!(reader.take().unwrap().is_none());
@@ -272,14 +321,15 @@ fn a_denied_topic_is_not_forwarded() {
 #[test]
 fn a_topic_crosses_in_each_representation() {
     let sites = Sites::new();
-    let bridges = joined(&sites);
+    let bridges = connect_directly(&sites);
     let raw = RawTopic::new("anomaly", Anomaly::TYPE_NAME, Anomaly::KEYED);
     let reader = sites.exchange.raw_reader(&raw, &Qos::event()).unwrap();
-    let ways = [
+    let representations = [
         (DataRepresentation::Xcdr1, Encoding::XCDR1),
         (DataRepresentation::Xcdr2, Encoding::XCDR2),
     ];
-    for (representation, encoding) in ways {
+
+    for (representation, encoding) in representations {
         let qos = Qos { data_representation: vec![representation], ..Qos::event() };
         let writer = sites.plant.raw_writer(&raw, &qos).unwrap();
         let mut payload = Vec::new();
@@ -288,50 +338,49 @@ fn a_topic_crosses_in_each_representation() {
         let there = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses");
         assert_eq!(there.payload, payload, "{encoding:?}");
     }
-    assert_eq!(bridges[1].stats.refused.load(Ordering::Relaxed), 0);
+    assert_eq!(bridges.exchange.stats.refused.load(Ordering::Relaxed), 0);
 }
 
-/// Connects the bridges of plant and exchange over a link limited to `rate` bytes a second.
-fn joined_over(rate: u64, options: [BridgeOptions; 2]) -> (SlowLink, [Bridge; 2]) {
+/// Bridges all topics over a link limited to `rate` bytes a second.
+fn connect_over_link(sites: &Sites, rate: u64) -> (SlowLink, Bridges) {
     let port = free_port();
-    let [plant, exchange] = options;
     let endpoint = |port| vec![format!("tcp/127.0.0.1:{port}")];
-    let plant = Bridge::start(BridgeOptions { listen: endpoint(port), ..plant });
+    let plant =
+        Bridge::start(BridgeOptions { listen: endpoint(port), ..allow_all_topics(sites, "plant") });
     let link = SlowLink::to(port, rate);
-    let exchange = Bridge::start(BridgeOptions { connect: endpoint(link.port()), ..exchange });
-    let bridges = [plant, exchange];
-    until("the bridges connect", || bridges.iter().all(|one| !one.stats.sites.lock().is_empty()));
-    (link, bridges)
+    let exchange = Bridge::start(BridgeOptions {
+        connect: endpoint(link.port()),
+        ..allow_all_topics(sites, "exchange")
+    });
+    until("the bridges connect", || plant.site_count() > 0 && exchange.site_count() > 0);
+    (link, Bridges { plant, exchange })
 }
 
-fn everything(sites: &Sites) -> [BridgeOptions; 2] {
-    ["plant", "exchange"].map(|site| BridgeOptions {
-        allow: vec!["*".into()],
-        deny: Vec::new(),
-        ..sites.options(site)
-    })
+fn allow_all_topics(sites: &Sites, site: &str) -> BridgeOptions {
+    BridgeOptions { allow: vec!["*".into()], deny: Vec::new(), ..sites.options(site) }
 }
 
 /// An anomaly of so many bytes.
-fn large(point: &str, bytes: usize) -> Anomaly {
+fn large_anomaly(point: &str, bytes: usize) -> Anomaly {
     Anomaly { model: "m".repeat(bytes), ..anomaly(point, 1.0) }
 }
 
 /// RELIABLE, with writes that block for as long as it takes.
-fn blocking() -> Qos {
+fn blocking_qos() -> Qos {
     let max_blocking_time = tidewire_qos::Duration::INFINITE;
     Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() }
 }
 
 /// A writer of `news` at the plant that has matched the bridge, and a reader at the exchange.
-fn news(sites: &Sites, qos: &Qos) -> (Reader<Anomaly>, Writer<Anomaly>) {
+fn news_endpoints(sites: &Sites, qos: &Qos) -> (Reader<Anomaly>, Writer<Anomaly>) {
     let reader = sites.exchange.reader("news", &Qos::reliable()).unwrap();
     let writer = sites.plant.writer("news", qos).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     (reader, writer)
 }
 
-/// The transfer takes longer than zenoh's default query timeout, and than its timeout for a congested link.
+/// The transfer takes longer than zenoh's default query timeout, and than its timeout for a
+/// congested link.
 #[test]
 fn a_late_joiner_on_a_slow_link_gets_the_last_sample_of_every_instance() {
     const INSTANCES: usize = 6000;
@@ -340,14 +389,17 @@ fn a_late_joiner_on_a_slow_link_gets_the_last_sample_of_every_instance() {
     let state = Qos { resource_limits: ResourceLimits::UNLIMITED, ..state };
     let writer = sites.plant.writer::<Anomaly>("state", &state).unwrap();
     for i in 0..INSTANCES {
-        writer.write(&large(&format!("p{i}"), 8 << 10)).unwrap();
+        writer.write(&large_anomaly(&format!("p{i}"), 8 << 10)).unwrap();
     }
     let reader = sites.exchange.reader::<Anomaly>("state", &state).unwrap();
     let live = sites.exchange.reader::<Anomaly>("live", &Qos::reliable()).unwrap();
     let live_writer = sites.plant.writer::<Anomaly>("live", &Qos::reliable()).unwrap();
-    let (link, bridges) = joined_over(4 << 20, everything(&sites));
+
+    // While the history arrives, another topic gets a live sample now and then.
+    let (link, bridges) = connect_over_link(&sites, 4 << 20);
     let mut points = HashSet::new();
-    let (mut sent, mut received) = (0, 0);
+    let mut sent = 0;
+    let mut received = 0;
     while points.len() < INSTANCES {
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("the history continues");
         assert!(points.insert(sample.data.point), "a sample came twice");
@@ -357,13 +409,14 @@ fn a_late_joiner_on_a_slow_link_gets_the_last_sample_of_every_instance() {
         }
         received += std::iter::from_fn(|| live.take().unwrap()).count();
     }
+
     assert!(
         received > sent as usize / 2,
         "other topics wait for the history: {received} of {sent}"
     );
     assert!(link.carried() > INSTANCES as u64 * (8 << 10));
     assert_eq!(link.breaks(), 0, "the link was lost on the way");
-    assert_eq!(bridges[1].stats.missed.load(Ordering::Relaxed), 0);
+    assert_eq!(bridges.exchange.stats.missed.load(Ordering::Relaxed), 0);
 }
 
 /// The child process reads numbered samples, and checks that none is missing.
@@ -385,54 +438,59 @@ fn count_samples() {
 #[test]
 fn a_stopped_remote_reader_blocks_only_its_topic_and_loses_nothing() {
     let program = ChildProgram::new(count_samples);
-    const MANY: u32 = 60_000;
+    const HELD_SAMPLES: u32 = 60_000;
     let sites = Sites::new();
-    let (_link, bridges) = joined_over(256 << 20, everything(&sites));
-    let mut stopped = program.command();
-    let stopped =
-        Child::spawn(stopped.env("TIDEWIRE_TEST_STOPPED", sites.exchange.domain().to_string()));
-    stopped.event("ready", TIMEOUT);
-    let held = sites.plant.writer::<Anomaly>("held", &blocking()).unwrap();
-    let free = sites.plant.writer::<Anomaly>("free", &blocking()).unwrap();
+    let (_link, bridges) = connect_over_link(&sites, FAST_LINK);
+    let mut remote_reader = program.command();
+    let remote_reader = Child::spawn(
+        remote_reader.env("TIDEWIRE_TEST_STOPPED", sites.exchange.domain().to_string()),
+    );
+    remote_reader.event("ready", TIMEOUT);
+
+    let held = sites.plant.writer::<Anomaly>("held", &blocking_qos()).unwrap();
+    let free = sites.plant.writer::<Anomaly>("free", &blocking_qos()).unwrap();
     let reader = sites.exchange.reader::<Anomaly>("free", &Qos::reliable()).unwrap();
     held.wait_for_readers(1, TIMEOUT).unwrap();
     free.wait_for_readers(1, TIMEOUT).unwrap();
     held.write(&anomaly("first", 0.0)).unwrap();
-    until("the topic crosses", || bridges[1].stats.written.lock().contains_key("held"));
+    until("the topic crosses", || bridges.exchange.stats.written.lock().contains_key("held"));
 
-    stopped.signal(libc::SIGSTOP);
+    remote_reader.signal(libc::SIGSTOP);
     std::thread::scope(|scope| {
         let writing = scope.spawn(|| {
-            for i in 1..MANY {
-                let point = if i + 1 == MANY { "last" } else { "next" };
+            for i in 1..HELD_SAMPLES {
+                let point = if i + 1 == HELD_SAMPLES { "last" } else { "next" };
                 held.write(&anomaly(point, f64::from(i))).unwrap();
             }
         });
+
         for i in 0..5000 {
             free.write(&anomaly("free", f64::from(i))).unwrap();
             assert_eq!(take(&reader).score, f64::from(i));
         }
+
         until("the writer has to wait", || {
             let written = held.written();
             std::thread::sleep(Duration::from_millis(500));
             written == held.written()
         });
         assert!(!writing.is_finished(), "its samples went somewhere");
-        stopped.signal(libc::SIGCONT);
+        remote_reader.signal(libc::SIGCONT);
     });
-    assert_eq!(stopped.event("done", TIMEOUT)["count"], MANY - 1);
+
+    assert_eq!(remote_reader.event("done", TIMEOUT)["count"], HELD_SAMPLES - 1);
 }
 
 #[test]
 fn samples_delivered_by_a_killed_bridge_are_not_counted_as_lost() {
     let sites = Sites::new();
     let endpoint = format!("tcp/127.0.0.1:{}", free_port());
-    let here =
+    let plant =
         Bridge::start(BridgeOptions { listen: vec![endpoint.clone()], ..sites.options("plant") });
     let domain = sites.exchange.domain().to_string();
     let args = ["bridge", "--site", "exchange", "--domain", &domain, "--connect", &endpoint];
-    let there = Child::spawn(&mut tidewire(&args));
-    until("the bridges connect", || !here.stats.sites.lock().is_empty());
+    let exchange = Child::spawn(&mut tidewire(&args));
+    until("the bridges connect", || !plant.stats.sites.lock().is_empty());
     let reader = sites.exchange.reader::<Anomaly>("shared", &Qos::reliable()).unwrap();
     let writer = sites.plant.writer::<Anomaly>("shared", &Qos::reliable()).unwrap();
     assert!(writer.wait_for_followers(TIMEOUT));
@@ -440,72 +498,77 @@ fn samples_delivered_by_a_killed_bridge_are_not_counted_as_lost() {
         writer.write(&anomaly("p", f64::from(i))).unwrap();
         assert_eq!(take(&reader).score, f64::from(i));
     }
+
     // By then it has acknowledged what it has written.
     std::thread::sleep(Duration::from_secs(3));
-    there.signal(libc::SIGKILL);
-    until("the site is disconnected", || here.stats.sites.lock().is_empty());
-    let stats = here.stats.clone();
-    drop(here);
+    exchange.signal(libc::SIGKILL);
+    until("the site is disconnected", || plant.stats.sites.lock().is_empty());
+
+    let stats = plant.stats.clone();
+    drop(plant);
     assert_eq!(stats.unsent.load(Ordering::Relaxed), 0);
 }
 
 #[test]
 fn samples_written_during_an_outage_arrive_afterwards() {
     let sites = Sites::new();
-    let (link, bridges) = joined_over(256 << 20, everything(&sites));
-    let (reader, writer) = news(&sites, &Qos::reliable());
-    let write = |numbers: std::ops::Range<u32>| {
-        numbers.for_each(|i| writer.write(&anomaly("news", f64::from(i))).unwrap());
-    };
-    let read = |numbers: std::ops::Range<u32>| {
-        numbers.for_each(|i| assert_eq!(take(&reader).score, f64::from(i)));
-    };
-    write(0..100);
-    read(0..100);
+    let (link, bridges) = connect_over_link(&sites, FAST_LINK);
+    let (reader, writer) = news_endpoints(&sites, &Qos::reliable());
+    write_numbered(&writer, 0..100);
+    assert_numbers_arrive(&reader, 0..100);
+
     for round in 1..4 {
+        let first = 100 * round;
         link.cut(true);
-        write(100 * round..100 * round + 50);
+        write_numbered(&writer, first..first + 50);
         std::thread::sleep(Duration::from_millis(300));
         link.cut(false);
-        write(100 * round + 50..100 * (round + 1));
-        read(100 * round..100 * (round + 1));
+        write_numbered(&writer, first + 50..first + 100);
+        assert_numbers_arrive(&reader, first..first + 100);
     }
+
     assert_nothing_more(&writer, &[&reader]);
-    assert_eq!(bridges[1].stats.missed.load(Ordering::Relaxed), 0);
+    assert_eq!(bridges.exchange.stats.missed.load(Ordering::Relaxed), 0);
 }
 
 /// The bridges detect a silent link after ten seconds.
 #[test]
 fn a_link_that_stalls_until_it_times_out_loses_nothing() {
     let sites = Sites::new();
-    let (link, _bridges) = joined_over(256 << 20, everything(&sites));
-    let (reader, writer) = news(&sites, &blocking());
+    let (link, _bridges) = connect_over_link(&sites, FAST_LINK);
+    let (reader, writer) = news_endpoints(&sites, &blocking_qos());
     writer.write(&anomaly("news", 0.0)).unwrap();
     take(&reader);
+
     link.stall(true);
     // More than fits into the buffers of sockets.
-    (1..100).for_each(|i| {
-        writer.write(&Anomaly { score: f64::from(i), ..large("news", 64 << 10) }).unwrap();
-    });
+    for i in 1..100 {
+        writer.write(&Anomaly { score: f64::from(i), ..large_anomaly("news", 64 << 10) }).unwrap();
+    }
     std::thread::sleep(Duration::from_secs(12));
     link.stall(false);
+
     until("the stalled connection is closed", || link.breaks() > 0);
-    (1..100).for_each(|i| assert_eq!(take(&reader).score, f64::from(i)));
+    assert_numbers_arrive(&reader, 1..100);
     assert_nothing_more(&writer, &[&reader]);
 }
 
 #[test]
 fn samples_lost_in_a_bridge_restart_are_counted() {
     let sites = Sites::new();
-    let (link, [plant, exchange]) = joined_over(256 << 20, everything(&sites));
-    let (reader, writer) = news(&sites, &Qos::reliable());
+    let (link, Bridges { plant, exchange }) = connect_over_link(&sites, FAST_LINK);
+    let (reader, writer) = news_endpoints(&sites, &Qos::reliable());
     writer.write(&anomaly("news", 0.0)).unwrap();
     take(&reader);
+
     drop(exchange);
-    (1..=40).for_each(|i| writer.write(&anomaly("news", f64::from(i))).unwrap());
+    for i in 1..=40 {
+        writer.write(&anomaly("news", f64::from(i))).unwrap();
+    }
     let connect = vec![format!("tcp/127.0.0.1:{}", link.port())];
-    let [_, options] = everything(&sites);
+    let options = allow_all_topics(&sites, "exchange");
     let _exchange = Bridge::start(BridgeOptions { connect, ..options });
+
     let unsent = || plant.stats.unsent.load(Ordering::Relaxed);
     until("the loss is counted", || unsent() > 0);
     assert_eq!(unsent(), 40);
@@ -516,7 +579,8 @@ fn samples_lost_in_a_bridge_restart_are_counted() {
 #[test]
 fn topics_of_any_name_cross() {
     let sites = Sites::new();
-    let _bridges = joined_over(256 << 20, everything(&sites));
+    let _bridges = connect_over_link(&sites, FAST_LINK);
+
     for topic in ["a//b/", "/x*y/$*/**", "what? #1 @50%", "@here/tank (2)"] {
         let reader = sites.exchange.reader::<Anomaly>(topic, &Qos::event()).unwrap();
         let writer = sites.plant.writer::<Anomaly>(topic, &Qos::event()).unwrap();

@@ -1,6 +1,12 @@
-//! What holds for a bridge whether its log is in memory or on disk: writers, identity, direction, time and demand.
+//! What holds for a bridge whether its log is in memory or on disk: writers, identity, direction,
+//! time and demand.
 //!
-//! `TIDEWIRE_RELEASED=PROGRAM` names the binary of an earlier release for the test that joins one; `make release-check` does.
+//! Each [`Site`] has its own DDS domain, a `tidewire bridge` process, and a participant named
+//! `driver`, through which the test writes samples that hold one number. A proxy is the writer that
+//! a bridge creates for a writer of another site; its samples have the point `SITE/PARTICIPANT`.
+//!
+//! `TIDEWIRE_RELEASED=PROGRAM` names the binary of an earlier release for the test that joins one;
+//! `make release-check` does.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -10,7 +16,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidewire_bus::origin::Origin;
 use tidewire_bus::testing::free_domain;
-use tidewire_bus::{EndpointInfo, Participant, RawReader, RawTopic, RawWriter, now_ns};
+use tidewire_bus::{EndpointInfo, Participant, RawReader, RawTopic, RawWriter, Writer, now_ns};
 use tidewire_idl::Sample;
 use tidewire_qos::{History, Qos, Reliability};
 use tidewire_tests::{
@@ -19,9 +25,14 @@ use tidewire_tests::{
 };
 use tidewire_types::sensor::Temperature;
 
+/// The options of `tidewire bridge` that choose each kind of log.
 const MEMORY: &str = "";
 const DISK: &str = "--durable log";
 
+/// The encapsulation header of little-endian CDR.
+const CDR_HEADER: [u8; 4] = [0, 1, 0, 0];
+
+/// Makes two tests of each function, which takes [`MEMORY`] or [`DISK`].
 macro_rules! with_both_logs {
     ($($test:ident),* $(,)?) => {
         mod in_memory {
@@ -74,22 +85,22 @@ impl Site {
     }
 
     fn reader(&self, topic: &str, qos: &Qos) -> RawReader {
-        self.bus.raw_reader(&blob(topic), qos).unwrap()
+        self.bus.raw_reader(&blob_topic(topic), qos).unwrap()
     }
 
     /// A writer that the bridge reads.
     fn writer(&self, topic: &str, qos: &Qos) -> RawWriter {
-        let writer = self.bus.raw_writer(&blob(topic), qos).unwrap();
+        let writer = self.bus.raw_writer(&blob_topic(topic), qos).unwrap();
         writer.wait_for_readers(1, TIMEOUT).unwrap();
         writer
     }
 
     /// The writers of a topic that stand for those of other sites.
     fn proxies(&self, topic: &str) -> Vec<EndpointInfo> {
-        let topics = self.bus.topics().into_iter().filter(|it| it.name == topic);
+        let topics = self.bus.topics().into_iter().filter(|topic_info| topic_info.name == topic);
         topics
-            .flat_map(|it| it.writers)
-            .filter(|it| self.bus.origin_of(&it.guid).is_some())
+            .flat_map(|topic_info| topic_info.writers)
+            .filter(|writer| self.bus.origin_of(&writer.guid).is_some())
             .collect()
     }
 
@@ -100,12 +111,16 @@ impl Site {
     }
 }
 
-fn blob(topic: &str) -> RawTopic {
+fn blob_topic(topic: &str) -> RawTopic {
     RawTopic::new(topic, "Blob", false)
 }
 
 fn write(writer: &RawWriter, number: u8) {
-    write_patiently(writer, &[0, 1, 0, 0, number, 0, 0, 0]);
+    write_patiently(writer, &[CDR_HEADER, [number, 0, 0, 0]].concat());
+}
+
+fn number_of(sample: &Sample) -> u8 {
+    sample.payload[CDR_HEADER.len()]
 }
 
 fn take(reader: &RawReader) -> Sample {
@@ -116,20 +131,21 @@ fn take(reader: &RawReader) -> Sample {
 ///
 /// A later sample could not show that: it overtakes a backlog, and is not ordered with the samples
 /// of other writers.
-fn received(reader: &RawReader, count: usize) -> Vec<(String, u8)> {
-    let next = |_| take(reader);
+fn take_exactly(reader: &RawReader, count: usize) -> Vec<(String, u8)> {
+    let samples = (0..count).map(|_| take(reader));
     let mut all: Vec<_> =
-        (0..count).map(next).map(|it| (it.info.point.to_string(), it.payload[4])).collect();
+        samples.map(|sample| sent_by(&sample.info.point, number_of(&sample))).collect();
     assert_eq!(reader.recv_timeout(Duration::from_millis(700)).unwrap(), None, "one too many");
     all.sort();
     all
 }
 
-fn from(point: &str, number: u8) -> (String, u8) {
+/// An element of the result of [`take_exactly`].
+fn sent_by(point: &str, number: u8) -> (String, u8) {
     (point.to_owned(), number)
 }
 
-fn flow<'a>(status: &'a Value, topic: &str) -> &'a Value {
+fn topic_status<'a>(status: &'a Value, topic: &str) -> &'a Value {
     status["topics"].as_array().unwrap().iter().find(|flow| flow["topic"] == topic).unwrap()
 }
 
@@ -141,6 +157,7 @@ fn connect(port: u16) -> String {
     format!("--connect tcp/127.0.0.1:{port}")
 }
 
+/// A QoS that keeps the last `depth` samples for readers that join late.
 fn latched(depth: u32) -> Qos {
     Qos { history: History::KeepLast(depth), ..Qos::event() }
 }
@@ -150,9 +167,12 @@ fn exchange_both_ways(robot: &Site, office: &Site) {
         let reader = there.reader(here.name, &Qos::event());
         let writer = here.writer(here.name, &Qos::event());
         write(&writer, 0);
-        assert_eq!(take(&reader).payload[4], 0);
-        (1..=50).for_each(|number| write(&writer, number));
-        assert!(received(&reader, 50).into_iter().map(|(_, number)| number).eq(1..=50));
+        assert_eq!(number_of(&take(&reader)), 0);
+
+        for number in 1..=50 {
+            write(&writer, number);
+        }
+        assert!(take_exactly(&reader, 50).into_iter().map(|(_, number)| number).eq(1..=50));
     }
 }
 
@@ -162,13 +182,17 @@ fn a_log_in_memory_and_one_on_disk_are_joined_with_the_options_of_both() {
     let office = Site::started("office", &format!("{DISK} {}", listen(port)));
     let options = "--compress * --priority robot=3 --bandwidth 8Mbit --record both";
     let mut robot = Site::started("robot", &format!("{options} {}", connect(port)));
+
     exchange_both_ways(&robot, &office);
     robot.stop();
+
     let sql = "SELECT point, count(*) AS n FROM office GROUP BY point";
     assert_eq!(
         query(&robot.dir.path().join("both"), sql),
         json!([{"point": "office/driver", "n": 51}])
     );
+
+    // Only a log on disk may be this large.
     cli(&["bridge", "--site", "s", "--max-size", "1GB"]).fails_with(2, &["durable", "8 MiB"]);
 }
 
@@ -180,6 +204,7 @@ fn a_durable_bridge_of_the_last_release_exchanges_samples_with_both_logs() {
         let office = Site::started("office", &format!("{log} {}", listen(port)));
         let mut robot = Site::new("robot");
         robot.start(Command::new(&released), &format!("{DISK} {}", connect(port)));
+
         exchange_both_ways(&robot, &office);
     }
 }
@@ -189,30 +214,38 @@ fn each_writer_keeps_its_qos_its_history_and_its_point(log: &str) {
     let mut robot = Site::new("robot");
     let nodes = ["camera", "lidar"].map(|name| participant(robot.bus.domain(), name));
     // Its depth can be told only by the history that it serves to the bridge.
-    let camera = nodes[0].raw_writer(&blob("frames"), &latched(3)).unwrap();
-    (1..=4).for_each(|number| write(&camera, number));
+    let camera = nodes[0].raw_writer(&blob_topic("frames"), &latched(3)).unwrap();
+    for number in 1..=4 {
+        write(&camera, number);
+    }
     let office = Site::started("office", &format!("{log} {}", listen(port)));
     robot.start(Command::new(binary()), &format!("{log} {}", connect(port)));
-    let lidar = nodes[1].raw_writer(&blob("frames"), &latched(1)).unwrap();
+    let lidar = nodes[1].raw_writer(&blob_topic("frames"), &latched(1)).unwrap();
     write(&lidar, 5);
     let live =
         office.reader("frames", &Qos { history: History::KeepLast(64), ..Qos::sensor_data() });
     let lossy = robot.writer("frames", &Qos::sensor_data());
+
+    // Each of the three writers gets a proxy with its own reliability.
     office.await_proxies("frames", 3);
     let reliable =
-        office.proxies("frames").into_iter().filter(|it| it.qos.reliability.is_reliable());
+        office.proxies("frames").into_iter().filter(|proxy| proxy.qos.reliability.is_reliable());
     assert_eq!(reliable.count(), 2);
     until("the writer that offers least crosses", || {
         write(&lossy, 9);
-        std::iter::from_fn(|| live.take().unwrap()).any(|it| &*it.info.point == "robot/driver")
+        std::iter::from_fn(|| live.take().unwrap())
+            .any(|sample| &*sample.info.point == "robot/driver")
     });
-    let history = [2, 3, 4].map(|number| from("robot/camera", number));
-    let late = office.reader("frames", &Qos::event());
-    assert_eq!(received(&late, 4), [&history[..], &[from("robot/lidar", 5)]].concat());
 
+    // A late reader gets as much history from each writer as that one keeps.
+    let history = [2, 3, 4].map(|number| sent_by("robot/camera", number));
+    let late = office.reader("frames", &Qos::event());
+    assert_eq!(take_exactly(&late, 4), [&history[..], &[sent_by("robot/lidar", 5)]].concat());
+
+    // A writer's history ends with it.
     drop(lidar);
     office.await_proxies("frames", 2);
-    assert_eq!(received(&office.reader("frames", &Qos::event()), 3), history);
+    assert_eq!(take_exactly(&office.reader("frames", &Qos::event()), 3), history);
 }
 
 fn a_hub_passes_only_what_is_named_and_addresses_each_robot(log: &str) {
@@ -222,27 +255,34 @@ fn a_hub_passes_only_what_is_named_and_addresses_each_robot(log: &str) {
     let robots =
         ["agv-1", "agv-2"].map(|name| Site::started(name, &format!("{log} {}", connect(port))));
     let qos = Qos::reliable();
-    let own = robots
+    let writers = robots
         .each_ref()
         .map(|robot| [robot.writer("rt/battery", &qos), robot.writer("rt/cmd_vel", &qos)]);
+    let [[first_battery, first_cmd_vel], [second_battery, _]] = &writers;
     office.await_proxies("rt/battery", 2);
     office.await_proxies("rt/agv_1/cmd_vel", 1);
     let wheels = robots.each_ref().map(|robot| robot.reader("rt/cmd_vel", &qos));
     let batteries = office.reader("rt/battery", &qos);
     let steered = office.reader("rt/agv_1/cmd_vel", &qos);
-    write(&own[0][0], 1);
-    write(&own[1][0], 2);
-    write(&own[0][1], 3);
-    assert_eq!(received(&batteries, 2), [from("agv-1/driver", 1), from("agv-2/driver", 2)]);
-    assert_eq!(received(&steered, 1), [from("agv-1/driver", 3)]);
 
-    let unnamed = office.bus.raw_writer(&blob("rt/cmd_vel"), &qos).unwrap();
+    // The office receives everything, and `cmd_vel` under the name of its robot.
+    write(first_battery, 1);
+    write(second_battery, 2);
+    write(first_cmd_vel, 3);
+    assert_eq!(
+        take_exactly(&batteries, 2),
+        [sent_by("agv-1/driver", 1), sent_by("agv-2/driver", 2)]
+    );
+    assert_eq!(take_exactly(&steered, 1), [sent_by("agv-1/driver", 3)]);
+
+    // A robot receives only the commands in its own namespace.
+    let unnamed = office.bus.raw_writer(&blob_topic("rt/cmd_vel"), &qos).unwrap();
     let command = office.writer("rt/agv_2/cmd_vel", &qos);
     robots[1].await_proxies("rt/cmd_vel", 1);
     write(&unnamed, 4);
     write(&command, 5);
-    assert_eq!(received(&wheels[1], 1), [from("office/driver", 5)]);
-    assert_eq!(received(&wheels[0], 1), [from("driver", 3)], "only its own");
+    assert_eq!(take_exactly(&wheels[1], 1), [sent_by("office/driver", 5)]);
+    assert_eq!(take_exactly(&wheels[0], 1), [sent_by("driver", 3)], "only its own");
     assert!(robots.iter().all(|robot| robot.proxies("rt/battery").is_empty()));
 }
 
@@ -252,20 +292,23 @@ fn of_two_bridges_with_one_name_the_newer_has_the_link(log: &str) {
     let office = Site::started("office", &format!("{log} --allow command ready {}", listen(port)));
     let ready = office.reader("ready", &Qos::event());
     let commands = office.writer("command", &qos);
-    let join = |number| {
+
+    // A robot has the link once its greeting has reached the office.
+    let start_robot = |number| {
         let robot = Site::started("robot", &format!("{log} {}", connect(port)));
         let greeter = robot.writer("ready", &Qos::event());
         write(&greeter, number);
-        while take(&ready).payload[4] != number {}
+        while number_of(&take(&ready)) != number {}
         robot.await_proxies("command", 1);
         let wheels = robot.reader("command", &qos);
         (robot, wheels, greeter)
     };
-    let (_older, older_wheels, _older_greeter) = join(1);
-    let (mut newer, newer_wheels, _newer_greeter) = join(2);
+    let (_older, older_wheels, _older_greeter) = start_robot(1);
+    let (mut newer, newer_wheels, _newer_greeter) = start_robot(2);
+
     write(&commands, 3);
-    assert_eq!(received(&newer_wheels, 1), [from("office/driver", 3)]);
-    assert_eq!(received(&older_wheels, 0), []);
+    assert_eq!(take_exactly(&newer_wheels, 1), [sent_by("office/driver", 3)]);
+    assert_eq!(take_exactly(&older_wheels, 0), []);
 
     newer.stop();
     wait_for("the older one has the link again", || {
@@ -274,15 +317,21 @@ fn of_two_bridges_with_one_name_the_newer_has_the_link(log: &str) {
     });
 }
 
-/// Stalls the link for longer than the samples last, and checks that only the sample after that is published.
+/// Stalls the link for longer than the samples last, and checks that only the sample after that is
+/// published.
 fn only_fresh_samples_arrive(link: &SlowLink, pairs: &[(RawWriter, RawReader)]) {
     link.stall(true);
-    pairs.iter().for_each(|(writer, _)| (1..=5).for_each(|number| write(writer, number)));
+    for (writer, _) in pairs {
+        for number in 1..=5 {
+            write(writer, number);
+        }
+    }
     std::thread::sleep(Duration::from_secs(4));
     link.stall(false);
+
     for (writer, reader) in pairs {
         write(writer, 6);
-        assert_eq!(take(reader).payload[4], 6, "{}", writer.topic());
+        assert_eq!(number_of(&take(reader)), 6, "{}", writer.topic());
     }
 }
 
@@ -293,6 +342,7 @@ fn an_expired_sample_is_recorded_and_never_published(log: &str) {
     let options = format!("{log} --max-age received=3s --record all {}", connect(link.port()));
     let mut robot = Site::started("robot", &options);
     let short_lived = Qos { lifespan: tidewire_qos::Duration::from_secs(3), ..Qos::reliable() };
+    // The age is limited by the writer's QoS, by the sending bridge, or by the receiving bridge.
     let topics =
         [("lifespan", short_lived), ("sent", Qos::reliable()), ("received", Qos::reliable())];
     let pairs = topics.each_ref().map(|(topic, qos)| {
@@ -300,10 +350,12 @@ fn an_expired_sample_is_recorded_and_never_published(log: &str) {
         robot.await_proxies(topic, 1);
         pair
     });
+
     only_fresh_samples_arrive(&link, &pairs);
+
     let status = robot.stop();
     for (topic, _) in topics {
-        let dropped = &flow(&status, topic)["dropped"][0];
+        let dropped = &topic_status(&status, topic)["dropped"][0];
         assert!(
             dropped["samples"] == 5 && dropped["why"].as_str().unwrap().contains("age"),
             "{dropped}"
@@ -320,37 +372,43 @@ fn the_age_of_a_command_does_not_depend_on_the_robots_clock() {
     }
     std::thread::scope(|scope| {
         for offset in ["-1h", "+1h"] {
-            scope.spawn(move || {
-                let port = free_port();
-                let desk = Site::started("desk", &listen(port));
-                let link = SlowLink::to(port, 1 << 20);
-                let mut skewed = Command::new(binary());
-                skewed.env("LD_PRELOAD", FAKETIME_LIBRARY).env("FAKETIME", offset);
-                skewed.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
-                let mut robot = Site::new("robot");
-                robot.start(skewed, &format!("--max-age cmd=3s {}", connect(link.port())));
-                let writer = desk.writer("cmd", &Qos::reliable());
-                robot.await_proxies("cmd", 1);
-                link.stall(true);
-                (1..=5).for_each(|number| write(&writer, number));
-                std::thread::sleep(Duration::from_secs(4));
-                link.stall(false);
-                write(&writer, 6);
-                // This process does not have the robot's clock, so it cannot be the reader. The next topic shows when all has come.
-                let reader = robot.reader("end", &Qos::event());
-                let end = desk.writer("end", &Qos::event());
-                write(&end, 0);
-                take(&reader);
-                let status = robot.stop();
-                let commands = flow(&status, "cmd");
-                assert_eq!(
-                    (&commands["written"], &commands["dropped"][0]["samples"]),
-                    (&json!(1), &json!(5)),
-                    "{offset}"
-                );
-            });
+            scope.spawn(move || check_age_with_clock_offset(offset));
         }
     });
+}
+
+/// Five commands expire on a stalled link, and the sixth is fresh.
+fn check_age_with_clock_offset(offset: &str) {
+    let port = free_port();
+    let desk = Site::started("desk", &listen(port));
+    let link = SlowLink::to(port, 1 << 20);
+    let mut skewed = Command::new(binary());
+    skewed.env("LD_PRELOAD", FAKETIME_LIBRARY).env("FAKETIME", offset);
+    skewed.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+    let mut robot = Site::new("robot");
+    robot.start(skewed, &format!("--max-age cmd=3s {}", connect(link.port())));
+    let writer = desk.writer("cmd", &Qos::reliable());
+    robot.await_proxies("cmd", 1);
+
+    link.stall(true);
+    for number in 1..=5 {
+        write(&writer, number);
+    }
+    std::thread::sleep(Duration::from_secs(4));
+    link.stall(false);
+    write(&writer, 6);
+
+    // This process does not have the robot's clock, so it cannot be the reader. The next topic
+    // shows when all has come.
+    let reader = robot.reader("end", &Qos::event());
+    let end = desk.writer("end", &Qos::event());
+    write(&end, 0);
+    take(&reader);
+
+    let status = robot.stop();
+    let commands = topic_status(&status, "cmd");
+    assert_eq!(commands["written"], 1, "{offset}");
+    assert_eq!(commands["dropped"][0]["samples"], 5, "{offset}");
 }
 
 fn a_topic_on_demand_crosses_only_while_it_has_a_reader(log: &str) {
@@ -361,15 +419,18 @@ fn a_topic_on_demand_crosses_only_while_it_has_a_reader(log: &str) {
         Site::started("robot", &format!("{log} --on-demand camera map {}", connect(link.port())));
     let camera = robot.writer("camera", &Qos::reliable());
     let map = robot.writer("map", &latched(1));
-    let frame = [&[0, 1, 0, 0][..], &[7; 100_000]].concat();
-    let shoot = || write_patiently(&camera, &frame);
+    let frame = [&CDR_HEADER[..], &[7; 100_000]].concat();
+    let write_frame = || write_patiently(&camera, &frame);
     // Whether a burst of a megabyte leaves the link nearly idle.
     let is_kept_back = || {
         let before = link.carried();
-        (0..10).for_each(|_| shoot());
+        for _ in 0..10 {
+            write_frame();
+        }
         std::thread::sleep(Duration::from_millis(700));
         link.carried() - before < 50_000
     };
+
     write(&map, 1);
     office.await_proxies("camera", 1);
     office.await_proxies("map", 1);
@@ -378,13 +439,14 @@ fn a_topic_on_demand_crosses_only_while_it_has_a_reader(log: &str) {
 
     let viewer = office.reader("camera", &Qos::reliable());
     wait_for("a frame crosses", || {
-        shoot();
+        write_frame();
         viewer.recv_timeout(Duration::from_millis(100)).unwrap()
     });
-    assert_eq!(received(&office.reader("map", &Qos::event()), 1), [from("robot/driver", 2)]);
+    assert_eq!(take_exactly(&office.reader("map", &Qos::event()), 1), [sent_by("robot/driver", 2)]);
+
     drop(viewer);
     until("the frames stay at the robot again", is_kept_back);
-    assert!(flow(&robot.stop(), "camera")["undemanded"].as_u64() >= Some(20));
+    assert!(topic_status(&robot.stop(), "camera")["undemanded"].as_u64() >= Some(20));
 }
 
 fn equal_key_points_of_two_sites_are_told_apart(log: &str) {
@@ -405,19 +467,22 @@ fn check_key_points(log: &str, topics: &str, first_point: &str) {
     let reader = office.bus.reader::<Temperature>("heat", &Qos::reliable()).unwrap();
     office.await_proxies("heat", 2);
     let recording = office.dir.path().join("plants");
-    let send = |plant: usize, celsius| {
-        writers[plant].write(&Temperature { point: "pump".into(), celsius }).unwrap();
+    let [north, south] = &writers;
+    let send = |writer: &Writer<Temperature>, celsius| {
+        writer.write(&Temperature { point: "pump".into(), celsius }).unwrap();
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses");
         assert_eq!(sample.data.point, "pump", "the payload stays as it is");
     };
-    send(0, 0.0);
+
+    send(north, 0.0);
     let sql = "SELECT point, celsius FROM heat ORDER BY celsius";
     until("it is recorded", || {
         cli(&["query", "--json", "-d", text(&recording), sql]).out.contains("pump")
     });
-    send(1, 1.0);
-    send(0, 2.0);
+    send(south, 1.0);
+    send(north, 2.0);
     office.stop();
+
     let points = [(first_point, 0.0), ("south/pump", 1.0), ("north/pump", 2.0)];
     assert_eq!(
         query(&recording, sql),
@@ -432,13 +497,17 @@ fn more_writers_cross_than_shared_memory_takes_for_one_topic() {
     let robots = ["one", "two"].map(|name| Site::started(name, &connect(port)));
     let reader = office.reader("rt/rosout", &Qos::reliable());
     let writers: Vec<_> =
-        (0..80).map(|at| robots[at % 2].writer("rt/rosout", &Qos::reliable())).collect();
+        (0..80).map(|index| robots[index % 2].writer("rt/rosout", &Qos::reliable())).collect();
     office.await_proxies("rt/rosout", 80);
     reader.wait_for_writers(80, TIMEOUT).unwrap();
-    (0..).zip(&writers).for_each(|(number, writer)| write(writer, number));
-    let expected =
-        (0..80).map(|number| from(["one/driver", "two/driver"][usize::from(number % 2)], number));
-    assert_eq!(BTreeSet::from_iter(received(&reader, 80)), expected.collect());
+
+    for (number, writer) in (0..).zip(&writers) {
+        write(writer, number);
+    }
+
+    let expected = (0..80)
+        .map(|number| sent_by(["one/driver", "two/driver"][usize::from(number % 2)], number));
+    assert_eq!(BTreeSet::from_iter(take_exactly(&reader, 80)), expected.collect());
 }
 
 #[test]
@@ -452,36 +521,43 @@ fn a_restarted_bridge_in_memory_repeats_nothing() {
     let state = robot.writer("state", &latched(1));
     write(&command, 1);
     write(&state, 1);
-    assert_eq!(received(&wheels, 1), [from("office/driver", 1)]);
-    assert_eq!(received(&states, 1), [from("robot/driver", 1)]);
+    assert_eq!(take_exactly(&wheels, 1), [sent_by("office/driver", 1)]);
+    assert_eq!(take_exactly(&states, 1), [sent_by("robot/driver", 1)]);
+
     robot.stop();
     write(&command, 2);
     robot.start(Command::new(binary()), &connect(port));
-    assert_eq!(received(&wheels, 1), [from("office/driver", 2)]);
+
+    assert_eq!(take_exactly(&wheels, 1), [sent_by("office/driver", 2)]);
     write(&state, 2);
     until("the state crosses again", || {
-        states.take().unwrap().is_some_and(|it| it.payload[4] == 2)
+        states.take().unwrap().is_some_and(|sample| number_of(&sample) == 2)
     });
-    assert_eq!(flow(&office.stop(), "state")["samples"], 2);
+    assert_eq!(topic_status(&office.stop(), "state")["samples"], 2);
 }
 
 #[test]
 fn two_sites_that_write_one_topic_recover_from_a_stalled_reader() {
-    const MANY: usize = 30_000;
+    const SAMPLES_PER_SITE: usize = 30_000;
     let port = free_port();
     let sites = [Site::started("one", &listen(port)), Site::started("two", &connect(port))];
     let max_blocking_time = tidewire_qos::Duration::INFINITE;
     let qos = Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() };
     let writers = sites.each_ref().map(|site| site.writer("both", &qos));
-    sites.iter().for_each(|site| site.await_proxies("both", 1));
+    for site in &sites {
+        site.await_proxies("both", 1);
+    }
     let stalled = sites[0].reader("both", &qos);
-    let payload = [&[0, 1, 0, 0][..], &[7; 1000]].concat();
-    // They are detached, so that a deadlock fails the test instead of hanging it.
+    let payload = [&CDR_HEADER[..], &[7; 1000]].concat();
+
+    // The threads are detached, so that a deadlock fails the test instead of hanging it.
     let writing = writers.map(|writer| {
         let writer = Arc::new(writer);
-        let (own, payload) = (writer.clone(), payload.clone());
+        let thread_writer = writer.clone();
+        let payload = payload.clone();
         std::thread::spawn(move || {
-            (0..MANY).for_each(|_| own.write(&payload, now_ns(), None).unwrap())
+            (0..SAMPLES_PER_SITE)
+                .for_each(|_| thread_writer.write(&payload, now_ns(), None).unwrap())
         });
         writer
     });
@@ -490,8 +566,10 @@ fn two_sites_that_write_one_topic_recover_from_a_stalled_reader() {
         std::thread::sleep(Duration::from_secs(1));
         written == writing.each_ref().map(|writer| writer.written())
     });
-    let from_afar = (0..2 * MANY).filter(|_| &*take(&stalled).info.point == "two/driver");
-    assert_eq!(from_afar.count(), MANY);
+
+    let samples = (0..2 * SAMPLES_PER_SITE).map(|_| take(&stalled));
+    let from_afar = samples.filter(|sample| &*sample.info.point == "two/driver");
+    assert_eq!(from_afar.count(), SAMPLES_PER_SITE);
 }
 
 #[test]
@@ -502,19 +580,22 @@ fn a_maximum_age_holds_for_the_backlog_from_before_it_was_set() {
     let wheels = robot.reader("cmd", &Qos::reliable());
     let command = desk.writer("cmd", &Qos::reliable());
     write(&command, 1);
-    assert_eq!(take(&wheels).payload[4], 1);
+    assert_eq!(number_of(&take(&wheels)), 1);
+
+    // The second command waits in the desk's log, which has no maximum age yet.
     robot.stop();
     write(&command, 2);
     desk.stop();
     std::thread::sleep(Duration::from_secs(3));
     desk.start(Command::new(binary()), &format!("{DISK} --max-age cmd=3s {}", listen(port)));
     robot.start(Command::new(binary()), &format!("{DISK} {}", connect(port)));
+
     let fresh = wait_for("a new command arrives", || {
         write(&command, 3);
         wheels.recv_timeout(Duration::from_millis(200)).unwrap()
     });
-    assert_eq!(fresh.payload[4], 3);
-    assert_eq!(flow(&desk.stop(), "cmd")["dropped"][0]["samples"], 1);
+    assert_eq!(number_of(&fresh), 3);
+    assert_eq!(topic_status(&desk.stop(), "cmd")["dropped"][0]["samples"], 1);
 }
 
 #[test]
@@ -526,19 +607,24 @@ fn a_backfill_takes_the_sites_own_samples_and_not_a_local_replay() {
     let reader = office.reader("cmd", &Qos::reliable());
     let real = robot.writer("cmd", &Qos::reliable());
     office.await_proxies("cmd", 1);
+
+    // While the robot's bridge is down, its recorder stores a replayed sample and a real one.
     robot.stop();
     let own = robot.dir.path().join("own");
     let domain = robot.bus.domain().to_string();
     let mut recorder =
         Child::spawn(&mut tidewire(&["record", "-d", text(&own), "--domain", &domain]));
-    let replay =
-        robot.bus.proxy_writer(&blob("cmd"), None, &Qos::reliable(), &Origin::local()).unwrap();
+    let replay = robot
+        .bus
+        .proxy_writer(&blob_topic("cmd"), None, &Qos::reliable(), &Origin::local())
+        .unwrap();
     for (writer, number) in [(&replay, 1), (&real, 2)] {
         writer.wait_for_readers(1, TIMEOUT).unwrap();
         write(writer, number);
     }
     recorder.stop(libc::SIGINT);
     assert_eq!(query(&own, "SELECT count(*) AS n FROM cmd"), json!([{"n": 2}]));
+
     robot.start(Command::new(binary()), &options);
-    assert_eq!(received(&reader, 1), [from("robot/driver", 2)]);
+    assert_eq!(take_exactly(&reader, 1), [sent_by("robot/driver", 2)]);
 }

@@ -3,61 +3,64 @@
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Peer, binary};
 
-fn run(script: &str) {
-    if Peer::program("chromium").is_some() {
-        let mut python = Peer::python(&format!("../dashboard/{script}.py"));
-        python.env("DOMAINS", format!("{} {}", free_domain(), free_domain()));
-        let output = python.env("TIDEWIRE", binary()).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+/// Skips the test where Chromium is not installed.
+fn run_script(script: &str) {
+    if Peer::program("chromium").is_none() {
+        return;
     }
+
+    let mut python = Peer::python(&format!("../dashboard/{script}.py"));
+    python.env("DOMAINS", format!("{} {}", free_domain(), free_domain()));
+    let output = python.env("TIDEWIRE", binary()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]
 fn overview() {
-    run("overview");
+    run_script("overview");
 }
 
 #[test]
 fn upload() {
-    run("upload");
+    run_script("upload");
 }
 
 #[test]
 fn explore() {
-    run("explore");
+    run_script("explore");
 }
 
 #[test]
 fn boards() {
-    run("boards");
+    run_script("boards");
 }
 
 #[test]
 fn analysis() {
-    run("analysis");
+    run_script("analysis");
 }
 
 #[test]
 fn alerts() {
-    run("alerts");
+    run_script("alerts");
 }
 
 #[test]
 fn notifications() {
-    run("notifications");
+    run_script("notifications");
 }
 
 #[test]
 fn incidents() {
-    run("incidents");
+    run_script("incidents");
 }
 
 #[test]
 fn query() {
-    run("query");
+    run_script("query");
 }
 
 #[test]
 fn server() {
-    run("server");
+    run_script("server");
 }

@@ -1,4 +1,8 @@
-//! Tiers in a cluster: each replica moves its own copy.
+//! Tiers in a cluster: each replica moves its own copy of old rows into the folder `archive`.
+//!
+//! Most tests start three recorders with [`old_rows`], and delete the points `p0`, `p1` and so on
+//! in that order, so the first remaining point determines the result of [`SQL`]. A volume is a set
+//! of old files that moves as a whole, and an object is a file in the tier.
 
 use std::path::{Path, PathBuf};
 
@@ -17,13 +21,13 @@ pub const SQL: &str = "SELECT count(*) AS n, sum(value) AS s FROM load";
 /// Three days of rows from the points `p0` to `p19`. The value is the number of the point.
 pub fn old_rows() -> String {
     let line =
-        |at: i64| format!("load,point=p{0} value={0}i {1}\n", at % 20, EPOCH + at * (DAY / 20));
+        |row: i64| format!("load,point=p{0} value={0}i {1}\n", row % 20, EPOCH + row * (DAY / 20));
     (0..60).map(line).collect()
 }
 
-/// The result of [`SQL`] after the points before `first` were deleted.
-pub fn expected(first: u64) -> String {
-    format!("{},{}", 3 * (20 - first), 3 * (first..20).sum::<u64>())
+/// The result of [`SQL`] after the points before `first_point` were deleted.
+pub fn expected(first_point: u64) -> String {
+    format!("{},{}", 3 * (20 - first_point), 3 * (first_point..20).sum::<u64>())
 }
 
 /// Writes old rows. A delete puts them into files at once.
@@ -43,21 +47,23 @@ fn delete(node: &Node<'_>, condition: &str) {
     });
 }
 
+/// Waits until a recorder has exactly the rows of the points from `first_point` on.
 #[track_caller]
-pub fn await_result(node: &Node<'_>, first: u64) {
-    let csv = format!("n,s\n{}\n", expected(first));
+pub fn await_result(node: &Node<'_>, first_point: u64) {
+    let csv = format!("n,s\n{}\n", expected(first_point));
     until(&format!("{} has {csv}", node.dir.display()), || {
         Server::get_csv(&node.http, SQL).is_ok_and(|(_, body)| body == csv)
     });
 }
 
-fn json(path: PathBuf) -> Value {
+/// Returns null for a file that is missing or incomplete.
+fn read_json(path: PathBuf) -> Value {
     serde_json::from_slice(&std::fs::read(path).unwrap_or_default()).unwrap_or_default()
 }
 
 /// A recorder's objects with rows of `load`.
 pub fn objects(node: &Node<'_>, archive: &Path) -> Vec<PathBuf> {
-    let id = json(node.dir.join("cluster/node.json"))["node"].take();
+    let id = read_json(node.dir.join("cluster/node.json"))["node"].take();
     files(&archive.join(format!("recorder={id}/table=load")))
 }
 
@@ -65,43 +71,77 @@ pub fn objects(node: &Node<'_>, archive: &Path) -> Vec<PathBuf> {
 #[track_caller]
 pub fn await_tiered(node: &Node<'_>, archive: &Path) {
     until(&format!("{} has moved its rows", node.dir.display()), || {
-        let volume = json(node.dir.join("volumes.json"))["volumes"][0].clone();
+        let volume = read_json(node.dir.join("volumes.json"))["volumes"][0].clone();
         let manifest = node.dir.join(format!("tiers/{}.json", volume["id"]));
         volume["away"].is_object()
             && manifest.exists()
             && !manifest.with_extension("outdated").exists()
+            // There is one object for each day.
             && objects(node, archive).len() == 3
     });
 }
 
 /// Deletes rows while a recorder is stopped, and starts that once it needs a snapshot.
-fn miss_a_delete(nodes: &mut [Node<'_>], at: usize, condition: &str) {
-    nodes[at].kill();
+fn miss_a_delete(nodes: &mut [Node<'_>], absent: usize, condition: &str) {
+    nodes[absent].kill();
     let others: Vec<&Node<'_>> = nodes.iter().filter(|node| node.server.is_some()).collect();
     delete(others[0], condition);
-    let state = |node: &Node<'_>, file: &str| json(node.dir.join("cluster").join(file));
-    let (mut row, mut deleted) = (0, None);
+    let state = |node: &Node<'_>, file: &str| read_json(node.dir.join("cluster").join(file));
+
+    // Write until the others have purged the delete from their logs.
+    let mut row = 0;
+    let mut delete_index = None;
     until("the log is purged", || {
         row += 1;
         others[0].web().call("POST /write", &[], format!("other value={row}"));
         let purged = others.iter().map(|node| state(node, "purged.json")["index"].as_u64()).min();
-        let applied = state(&nodes[at], "applied.json")["applied"]["index"].as_u64();
+        let applied = state(&nodes[absent], "applied.json")["applied"]["index"].as_u64();
         let changed = state(others[0], "applied.json")["rollups_changed"].as_u64();
-        deleted = deleted.or(changed.filter(|_| changed > applied));
-        deleted.is_some() && purged.flatten() > deleted
+        if delete_index.is_none() && changed > applied {
+            delete_index = changed;
+        }
+        delete_index.is_some() && purged.flatten() > delete_index
     });
-    nodes[at].start();
+
+    nodes[absent].start();
 }
 
-fn start(dir: &Path, archive: &Path) -> Vec<Node<'static>> {
-    let (dirs, tier) = (["n0", "n1", "n2"].map(|it| dir.join(it)), format!("{}=1s", text(archive)));
+/// Waits until the response to a request contains these words.
+fn await_response(node: &Node<'_>, request: &str, words: &str) {
+    until(&format!("{request} says {words}"), || {
+        node.web().call(request, &[], "").1.contains(words)
+    });
+}
+
+fn await_results(nodes: &[Node<'_>], first_point: u64) {
+    for node in nodes {
+        await_result(node, first_point);
+    }
+}
+
+fn await_all_tiered(nodes: &[Node<'_>], archive: &Path) {
+    for node in nodes {
+        await_tiered(node, archive);
+    }
+}
+
+fn keep_one_copy_of_volumes(node: &Node<'_>) {
+    cli(&["cluster", "copies", "1", "--server", &format!("http://{}", node.http)]).succeeds();
+}
+
+/// Starts three recorders, and returns once each has [`old_rows`] in its tier.
+fn start_tiered_cluster(dir: &Path, archive: &Path) -> Vec<Node<'static>> {
+    let dirs = ["n0", "n1", "n2"].map(|name| dir.join(name));
+    let tier = format!("{}=1s", text(archive));
     let nodes = cluster(None, &dirs, &["--tier", &tier, "--keep-log", "1KB"]);
     until("all vote", || {
         let members = nodes[0].endpoint().status()["recorders"].take();
-        members.as_array().into_iter().flatten().filter(|it| it["votes"] == true).count() == 3
+        members.as_array().into_iter().flatten().filter(|member| member["votes"] == true).count()
+            == 3
     });
+
     write_old(&nodes[0]);
-    nodes.iter().for_each(|node| await_tiered(node, archive));
+    await_all_tiered(&nodes, archive);
     nodes
 }
 
@@ -109,17 +149,17 @@ fn start(dir: &Path, archive: &Path) -> Vec<Node<'static>> {
 fn each_replica_keeps_its_tier_current_through_deletes_snapshots_and_losses() {
     let dir = scratch();
     let archive = dir.path().join("archive");
-    let mut nodes = start(dir.path(), &archive);
+    let mut nodes = start_tiered_cluster(dir.path(), &archive);
     until("no volume counts as moving", || {
         let members = nodes[0].endpoint().status()["recorders"].take();
-        members.as_array().is_some_and(|all| all.iter().all(|it| it["moving"] == 0))
+        members.as_array().is_some_and(|members| members.iter().all(|member| member["moving"] == 0))
     });
 
     // After a start it knows the series from its tier only.
     nodes[1].kill();
     nodes[1].start();
     delete(&nodes[0], "point = 'p0'");
-    nodes.iter().for_each(|node| await_result(node, 1));
+    await_results(&nodes, 1);
 
     miss_a_delete(&mut nodes, 2, "point = 'p1'");
     await_result(&nodes[2], 2);
@@ -133,7 +173,7 @@ fn each_replica_keeps_its_tier_current_through_deletes_snapshots_and_losses() {
     std::fs::remove_file(&objects(&nodes[0], &archive)[0]).unwrap();
     cli(&["tier", "-d", text(&nodes[0].dir), "--give-up"]).succeeds();
     nodes[0].start();
-    nodes.iter().for_each(|node| await_tiered(node, &archive));
+    await_all_tiered(&nodes, &archive);
 
     // The key of the first write is still known, so the deleted rows stay deleted.
     until("the retry is accepted", || nodes[1].endpoint().write("old", &old_rows()));
@@ -149,6 +189,7 @@ fn each_replica_keeps_its_tier_current_through_deletes_snapshots_and_losses() {
         assert_eq!(format!("{},{}", result["n"], result["s"]), expected(2), "{}", dir.display());
     }
 
+    // Retention reaches the tiers, too.
     for node in &mut nodes {
         node.options.extend(["--keep".into(), "30d".into()]);
         node.start();
@@ -160,16 +201,18 @@ fn each_replica_keeps_its_tier_current_through_deletes_snapshots_and_losses() {
 fn corrections_reach_each_tier_and_volumes_on_other_recorders() {
     let dir = scratch();
     let archive = dir.path().join("archive");
-    let mut nodes = start(dir.path(), &archive);
+    let mut nodes = start_tiered_cluster(dir.path(), &archive);
+
     delete(&nodes[0], "value < 1");
-    nodes.iter().for_each(|node| await_result(node, 1));
-    nodes.iter().for_each(|node| await_tiered(node, &archive));
+    await_results(&nodes, 1);
+    await_all_tiered(&nodes, &archive);
 
     miss_a_delete(&mut nodes, 2, "value = 1");
     await_result(&nodes[2], 2);
-    nodes.iter().for_each(|node| await_tiered(node, &archive));
+    await_all_tiered(&nodes, &archive);
 
-    cli(&["cluster", "copies", "1", "--server", &format!("http://{}", nodes[0].http)]).succeeds();
+    // With a single copy, a delete by value is refused, but renaming still works.
+    keep_one_copy_of_volumes(&nodes[0]);
     let send = |statement: &str| {
         let response = Server::client(&nodes[0].http).post("/query", &[("q", statement)], b"");
         String::from_utf8_lossy(&response.unwrap().1).into_owned()
@@ -177,6 +220,7 @@ fn corrections_reach_each_tier_and_volumes_on_other_recorders() {
     until("old rows are no longer tested", || {
         send("DELETE FROM load WHERE value < 0").contains("spread over several recorders")
     });
+
     for statement in ["ALTER TABLE load RENAME value TO kw", "ALTER TABLE load RENAME TO power"] {
         let response = send(statement);
         assert!(!response.contains("error"), "{response}");
@@ -193,32 +237,30 @@ fn corrections_reach_each_tier_and_volumes_on_other_recorders() {
 fn a_recorder_whose_tier_is_lost_shows_that_starts_and_fetches_it_again() {
     let dir = scratch();
     let archive = dir.path().join("archive");
-    let mut nodes = start(dir.path(), &archive);
+    let mut nodes = start_tiered_cluster(dir.path(), &archive);
+
+    // A recorder without its objects cannot apply a delete.
     nodes[2].kill();
-    let id = json(nodes[2].dir.join("cluster/node.json"))["node"].take();
+    let id = read_json(nodes[2].dir.join("cluster/node.json"))["node"].take();
     std::fs::remove_dir_all(archive.join(format!("recorder={id}"))).unwrap();
     nodes[2].start();
     delete(&nodes[0], "point = 'p0'");
-    let says = |node: &Node<'_>, request: &str, words: &str| {
-        until(&format!("{request} says {words}"), || {
-            node.web().call(request, &[], "").1.contains(words)
-        });
-    };
-    says(&nodes[2], "GET /health", "raft_apply fails");
-    says(&nodes[0], "GET /health", "background work fails on");
-    says(&nodes[0], "GET /api/v1/cluster", "background work fails on");
+    await_response(&nodes[2], "GET /health", "raft_apply fails");
+    await_response(&nodes[0], "GET /health", "background work fails on");
+    await_response(&nodes[0], "GET /api/v1/cluster", "background work fails on");
 
     // The delete is still to be applied.
     nodes[2].kill();
     nodes[2].start();
-    says(&nodes[2], "GET /health", "raft_apply fails");
+    await_response(&nodes[2], "GET /health", "raft_apply fails");
 
+    // Once it gives up the lost objects, it fetches the rows from its peers.
     nodes[2].kill();
     cli(&["tier", "-d", text(&nodes[2].dir), "--give-up"]).succeeds();
     nodes[2].start();
     await_tiered(&nodes[2], &archive);
     await_result(&nodes[2], 1);
-    says(&nodes[0], "GET /health", "pass");
+    await_response(&nodes[0], "GET /health", "pass");
     let server = format!("http://{}", nodes[0].http);
     cli(&["cluster", "verify", "--server", &server]).succeeds().stderr_contains(&["not compared"]);
 }
@@ -227,20 +269,21 @@ fn a_recorder_whose_tier_is_lost_shows_that_starts_and_fetches_it_again() {
 fn only_replicas_keep_a_tiered_copy_and_the_last_one_survives_a_snapshot() {
     let dir = scratch();
     let archive = dir.path().join("archive");
-    let mut nodes = start(dir.path(), &archive);
-    cli(&["cluster", "copies", "1", "--server", &format!("http://{}", nodes[0].http)]).succeeds();
+    let mut nodes = start_tiered_cluster(dir.path(), &archive);
+
+    keep_one_copy_of_volumes(&nodes[0]);
     let has_copy = |node: &Node<'_>| !objects(node, &archive).is_empty();
     until("one copy is left", || nodes.iter().filter(|node| has_copy(node)).count() == 1);
-    nodes.iter().for_each(|node| await_result(node, 0));
+    await_results(&nodes, 0);
 
     let replica = nodes.iter().position(has_copy).unwrap();
     delete(&nodes[(replica + 1) % 3], "point = 'p0'");
-    nodes.iter().for_each(|node| await_result(node, 1));
+    await_results(&nodes, 1);
 
     // The delete concerns no old row, but the replica cannot know that.
     nodes[replica].web().write_lines(format!("load,point=new value=0i {}", EPOCH + 36_500 * DAY));
     miss_a_delete(&mut nodes, replica, "time > now() + 1d");
-    nodes.iter().for_each(|node| await_result(node, 1));
+    await_results(&nodes, 1);
     await_tiered(&nodes[replica], &archive);
 }
 
@@ -249,9 +292,9 @@ fn a_recording_with_tiered_samples_begins_a_cluster() {
     let dir = scratch();
     let [first, second, archive] = ["n0", "n1", "archive"].map(|name| dir.path().join(name));
     let store = Recording::open(&first);
-    Recording::append(&store, "water", 100, DAY / 40, |at| Temperature {
+    Recording::append(&store, "water", 100, DAY / 40, |index| Temperature {
         point: "pier".into(),
-        celsius: at as f64,
+        celsius: index as f64,
     });
     store.close().unwrap();
     cli(&["tier", "-d", text(&first), "--to", text(&archive), "--older", "1d"]).succeeds();
@@ -260,8 +303,9 @@ fn a_recording_with_tiered_samples_begins_a_cluster() {
     let first = Node::started(None, first, &["--http", "127.0.0.1:0", "--cluster", &address]);
     let options = ["--http", &free_address(), "--cluster", &free_address(), "--join", &address];
     let mut second = Node::started(None, second, &options);
+
     until("the second recorder has them on its disk", || {
-        let volume = json(second.dir.join("volumes.json"))["volumes"][0].clone();
+        let volume = read_json(second.dir.join("volumes.json"))["volumes"][0].clone();
         volume.is_object() && volume["away"].is_null()
     });
     let sql = "SELECT count(*) AS n, sum(celsius) AS s FROM water";

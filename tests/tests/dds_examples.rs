@@ -1,4 +1,5 @@
-//! The programs on `rustdds` and `cyclonedds-rs` in `examples/` exchange typed samples with Tidewire.
+//! The programs on `rustdds` and `cyclonedds-rs` in `examples/` exchange typed samples with
+//! Tidewire.
 
 use std::process::Command;
 
@@ -15,19 +16,20 @@ fn build(example: &str) -> Command {
 }
 
 /// The example's pump decodes each order, and replies with a sample that Tidewire decodes.
-fn exchanges_samples(example: &str) {
+fn assert_exchanges_samples(example: &str) {
     let domain = free_domain().to_string();
     let types = root().join("examples/pump.idl");
-    let on = ["--domain", &domain, "--types", text(&types)];
+    let bus_options = ["--domain", &domain, "--types", text(&types)];
     let pump = Child::spawn(build(example).arg(&domain));
     let echo = ["topic", "echo", "pump/status", "--json"];
-    let echo = Child::spawn(&mut tidewire(&[&echo[..], &on].concat()));
+    let echo = Child::spawn(tidewire(&echo).args(bus_options));
     let orders = ["topic", "pub", "pump/order", "plant::Order", "-", "--wait", "1"];
-    let orders = Child::spawn(&mut tidewire(&[&orders[..], &on].concat()));
+    let orders = Child::spawn(tidewire(&orders).args(bus_options));
 
-    let given = [(1480.5, "the tank is low"), (-0.1, "Rückspülung"), (0.0, "")];
-    for (count, (speed, reason)) in (1..).zip(given) {
+    let speeds_and_reasons = [(1480.5, "the tank is low"), (-0.1, "Rückspülung"), (0.0, "")];
+    for (count, (speed, reason)) in (1..).zip(speeds_and_reasons) {
         orders.send_line(&json!({"pump": "north", "speed": speed, "reason": reason}).to_string());
+
         assert_eq!(pump.line(TIMEOUT), format!("north is to run at {speed}/min: {reason}"));
         let reply = echo.json_line();
         let expected = json!({
@@ -39,10 +41,10 @@ fn exchanges_samples(example: &str) {
 
 #[test]
 fn a_program_on_rustdds_exchanges_samples_with_us() {
-    exchanges_samples("rustdds");
+    assert_exchanges_samples("rustdds");
 }
 
 #[test]
 fn a_program_on_cyclonedds_rs_exchanges_samples_with_us() {
-    exchanges_samples("cyclonedds-rs");
+    assert_exchanges_samples("cyclonedds-rs");
 }

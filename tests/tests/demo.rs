@@ -1,4 +1,7 @@
 //! The demo graph end to end: matching sample counts, detected faults, a killed recorder.
+//!
+//! The tests run `tidewire demo`, which launches `launch/demo.yaml` and prints a report when it
+//! ends.
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -10,7 +13,7 @@ use tidewire_skip::poll;
 use tidewire_store::StoreReader;
 use tidewire_tests::{Child, CommandOutput, Namespace, Peer, Server, binary, cli, text, tidewire};
 
-/// Of `launch/demo.yaml`.
+/// The DDS domains of `launch/demo.yaml`.
 const DOMAINS: [&str; 2] = ["42", "43"];
 
 /// The demo has many processes, which take long on a loaded machine.
@@ -19,18 +22,25 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// More frequent queries would take CPU time from the detector.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Graphs share the demo's two DDS domains, so they run one at a time. The lock is held until the file is dropped.
+/// Graphs share the demo's two DDS domains, so they run one at a time. The lock is held until the
+/// file is dropped.
 fn lock_demo() -> std::fs::File {
     let file = std::fs::File::create(std::env::temp_dir().join("tidewire-demo-test.lock")).unwrap();
     file.lock().unwrap();
     file
 }
 
-/// A running demo that is stopped in order if its test fails. The nodes of a killed launcher live on for a while, and would publish
-/// into the domains of the next test.
-struct StoppedOnDrop(Child);
+/// A running demo that is stopped in order if its test fails. The nodes of a killed launcher live
+/// on for a while, and would publish into the domains of the next test.
+struct Demo(Child);
 
-impl Drop for StoppedOnDrop {
+impl Demo {
+    fn interrupt(&self) {
+        self.0.signal(libc::SIGINT);
+    }
+}
+
+impl Drop for Demo {
     fn drop(&mut self) {
         let deadline = Instant::now() + Duration::from_secs(60);
         if !self.0.ended() {
@@ -42,44 +52,45 @@ impl Drop for StoppedOnDrop {
     }
 }
 
-fn up(out: &Path, extra: &[&str]) -> StoppedOnDrop {
+fn start_demo(out: &Path, extra: &[&str]) -> Demo {
     let out = out.to_str().expect("a UTF-8 path");
     let mut args = vec!["demo", "--json", "-o", out, "view:=false"];
     args.extend(extra);
-    StoppedOnDrop(Child::spawn(&mut tidewire(&args)))
+    Demo(Child::spawn(&mut tidewire(&args)))
 }
 
-fn report(mut run: StoppedOnDrop, limit: Duration) -> (Value, bool) {
-    let lines = run.0.rest(limit);
+/// Waits for the demo to end. Returns its report, and whether it succeeded.
+fn await_report(mut demo: Demo, limit: Duration) -> (Value, bool) {
+    let lines = demo.0.rest(limit);
     let last = lines.last().expect("one JSON object");
-    let report = serde_json::from_str(last).unwrap_or_else(|e| panic!("{e}: {last}"));
-    (report, run.0.wait(Duration::from_secs(10)).success())
+    let report = serde_json::from_str(last).unwrap_or_else(|error| panic!("{error}: {last}"));
+    (report, demo.0.wait(Duration::from_secs(10)).success())
 }
 
+/// Asserts that no topic lost a sample between its writer and SQL, and returns the total.
 fn assert_counts_match(report: &Value) -> u64 {
     let topics = report["topics"].as_array().expect("topics");
     assert!(topics.len() >= 7, "{report}");
-    topics
-        .iter()
-        .map(|row| {
-            let count = |key: &str| row[key].as_u64().unwrap_or_else(|| panic!("{key} in {row}"));
-            let written = count("written");
-            assert_eq!(written, count("received"), "{row} in {report}");
-            assert_eq!(written, count("recorded"), "{row}");
-            assert_eq!(written, count("queried"), "{row}");
-            written
-        })
-        .sum()
+
+    let mut total = 0;
+    for row in topics {
+        let count = |key: &str| row[key].as_u64().unwrap_or_else(|| panic!("{key} in {row}"));
+        let written = count("written");
+        assert_eq!(written, count("received"), "{row} in {report}");
+        assert_eq!(written, count("recorded"), "{row}");
+        assert_eq!(written, count("queried"), "{row}");
+        total += written;
+    }
+    total
 }
 
-/// What the demo may leave in its domains: nothing.
-fn residue() -> Vec<PathBuf> {
+/// The files in `/dev/shm` that belong to the demo's domains.
+fn shared_memory_files() -> Vec<PathBuf> {
     let list = |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().flatten();
     let in_shm = list("/dev/shm".into()).map(|entry| entry.path());
     let ours = in_shm.filter(|path| path.to_string_lossy().contains("tidewire"));
-    let found = ours.flat_map(|path| match path.is_dir() {
-        true => list(path).map(|entry| entry.path()).collect(),
-        false => vec![path],
+    let found = ours.flat_map(|path| {
+        if path.is_dir() { list(path).map(|entry| entry.path()).collect() } else { vec![path] }
     });
     let of_the_demo = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -93,15 +104,17 @@ fn residue() -> Vec<PathBuf> {
 #[test]
 fn sample_counts_match_exactly_and_an_interrupt_leaves_nothing_behind() {
     let _lock = lock_demo();
-    let before = residue();
+    let before = shared_memory_files();
     let scratch = tempfile::tempdir().unwrap();
-    let run = up(scratch.path(), &["--for", "0"]);
+    let demo = start_demo(scratch.path(), &["--for", "0"]);
     wait_for_explanation(&scratch.path().join("plant"));
-    assert!(residue().len() > before.len(), "the demo is not in {DOMAINS:?}");
-    run.0.signal(libc::SIGINT);
-    let (report, ok) = report(run, Duration::from_secs(60));
+    assert!(shared_memory_files().len() > before.len(), "the demo is not in {DOMAINS:?}");
+
+    demo.interrupt();
+    let (report, succeeded) = await_report(demo, Duration::from_secs(60));
+
     let total = assert_counts_match(&report);
-    assert!(ok, "{report}");
+    assert!(succeeded, "{report}");
     let rate = report["samples_per_s"].as_f64().expect("samples_per_s");
     // The rate depends on the machine, but far fewer samples would mean a stalled source.
     assert!(total > 10_000 && rate > 0.0, "the sources run: {total} samples, {rate}/s");
@@ -109,7 +122,9 @@ fn sample_counts_match_exactly_and_an_interrupt_leaves_nothing_behind() {
     for key in ["injected", "found", "missed", "false"] {
         assert!(report["anomalies"][key].is_u64(), "{key} in {report}");
     }
-    let left: Vec<_> = residue().into_iter().filter(|path| !before.contains(path)).collect();
+
+    let left: Vec<_> =
+        shared_memory_files().into_iter().filter(|path| !before.contains(path)).collect();
     assert!(left.is_empty(), "left behind: {left:?}");
 }
 
@@ -117,9 +132,10 @@ fn sample_counts_match_exactly_and_an_interrupt_leaves_nothing_behind() {
 fn wait_for_explanation(plant: &Path) {
     let sql = "SELECT text FROM incident_explanation WHERE point = 'plant/arm1'";
     poll(PATIENCE, POLL_INTERVAL, "the collision is explained", || {
-        let said = cli(&["query", "-d", text(plant), "--format", "csv", sql]).out;
-        print!("{said}");
-        (said.contains("effort[2] is ") && said.contains(" N*m below what ")).then_some(())
+        let explanation = cli(&["query", "-d", text(plant), "--format", "csv", sql]).out;
+        print!("{explanation}");
+        (explanation.contains("effort[2] is ") && explanation.contains(" N*m below what "))
+            .then_some(())
     });
 }
 
@@ -132,19 +148,20 @@ fn recordings(out: &Path) -> Vec<PathBuf> {
             continue;
         }
         let entries = std::fs::read_dir(&folder).into_iter().flatten().filter_map(Result::ok);
-        folders.extend(entries.map(|e| e.path()).filter(|path| path.is_dir()));
+        folders.extend(entries.map(|entry| entry.path()).filter(|path| path.is_dir()));
     }
     found
 }
 
-fn samples(dir: &Path) -> u64 {
+fn sample_count(dir: &Path) -> u64 {
     StoreReader::open(dir)
         .map_or(0, |reader| reader.topics().iter().map(|topic| topic.samples).sum())
 }
 
+/// Waits until the recording of some site is well under way, and returns its folder.
 fn wait_for_samples(out: &Path) -> PathBuf {
     poll(PATIENCE, POLL_INTERVAL, "samples are recorded", || {
-        recordings(out).into_iter().find(|dir| samples(dir) > 5_000)
+        recordings(out).into_iter().find(|dir| sample_count(dir) > 5_000)
     })
 }
 
@@ -161,7 +178,11 @@ fn recorder_of(dir: &Path) -> rustix::process::Pid {
             let environment = std::fs::read(entry.path().join("environ")).unwrap_or_default();
             let is_named = line.contains(&name)
                 || String::from_utf8_lossy(&environment).contains(&format!("={name}"));
-            (line.contains("record") && is_named).then(|| rustix::process::Pid::from_raw(pid))?
+            if line.contains("record") && is_named {
+                rustix::process::Pid::from_raw(pid)
+            } else {
+                None
+            }
         })
         .expect("a recorder process that writes there")
 }
@@ -170,20 +191,23 @@ fn recorder_of(dir: &Path) -> rustix::process::Pid {
 fn a_killed_recorder_restarts_and_loses_nothing_it_acknowledged() {
     let _lock = lock_demo();
     let scratch = tempfile::tempdir().unwrap();
-    let run = up(scratch.path(), &["--for", "0"]);
+    let demo = start_demo(scratch.path(), &["--for", "0"]);
     let dir = wait_for_samples(scratch.path());
     let victim = recorder_of(&dir);
-    let before = samples(&dir);
+    let before = sample_count(&dir);
+
     rustix::process::kill_process(victim, rustix::process::Signal::KILL).unwrap();
-    let at_kill = samples(&dir);
+    let at_kill = sample_count(&dir);
     poll(PATIENCE, POLL_INTERVAL, "the recording continues", || {
-        (samples(&dir) > at_kill.max(before) + 5_000).then_some(())
+        (sample_count(&dir) > at_kill.max(before) + 5_000).then_some(())
     });
-    run.0.signal(libc::SIGINT);
-    let (report, _) = report(run, Duration::from_secs(120));
+    demo.interrupt();
+    let (report, _) = await_report(demo, Duration::from_secs(120));
+
     cli(&["verify", text(&dir)]).succeeds();
-    let after = samples(&dir);
+    let after = sample_count(&dir);
     assert!(after > before + 5_000, "recording continued: {before} before, {after} at the end");
+
     // What was seen on disk before the kill is still there: the recording only grew, and what the
     // summary counted by SQL is what lies there.
     let site = dir.file_name().unwrap().to_str().unwrap();
@@ -206,8 +230,10 @@ fn a_new_user_finds_the_faulty_pump_on_the_dashboard() {
     let scratch = tempfile::tempdir().unwrap();
     let out = text(scratch.path());
     let demo = Child::spawn(&mut tidewire(&["demo", "--for", "0", "-o", out, "view:=false"]));
-    let demo = StoppedOnDrop(demo);
+    let demo = Demo(demo);
     let link = demo.0.line_where(Duration::from_secs(60), |line| line.starts_with("dashboard: "));
+
+    // The script makes the assertions. It prints `kill` when it wants the recorder killed.
     let mut browser = Peer::python("newcomer.py")
         .arg(link.split(' ').nth(1).unwrap())
         .stdout(Stdio::piped())
@@ -219,7 +245,8 @@ fn a_new_user_finds_the_faulty_pump_on_the_dashboard() {
         rustix::process::kill_process(recorder, rustix::process::Signal::KILL).unwrap();
     }
     assert!(browser.wait().unwrap().success());
-    demo.0.signal(libc::SIGINT);
+
+    demo.interrupt();
     demo.0.rest(Duration::from_secs(60));
 }
 
@@ -234,11 +261,15 @@ fn in_a_terminal_the_link_comes_first_and_the_page_stays_until_ctrl_c() {
         "(until [ -e run/latency.html ] && curl -fs {link}api/v1/boards | grep -q Pumps; do sleep 0.1; done; echo served) & \
          exec \"$0\" demo --for 1s -o run view:=false page:={port}"
     );
+    // Each step is the text to wait for, and the keys to type then.
     let steps = json!([["The sample counts match", ""], ["served", "\u{3}"]]);
     let mut terminal = Peer::python("terminal.py");
     terminal.arg(steps.to_string()).args(["sh", "-c", &script]).arg(binary());
     terminal.current_dir(&scratch).env("TERMINAL_COLUMNS", "80");
+
     let shown = CommandOutput::of(&mut terminal).succeeds().out;
+
+    // Remove the terminal's escape sequences.
     let shown = regex::Regex::new(r"\x1b\[\d*[A-Za-z]").unwrap().replace_all(&shown, "");
     assert!(shown.starts_with(&format!("dashboard: {link}#/look?board=pumps ")), "{shown}");
     assert!(shown.contains("stops after 1s") && !shown.contains("resource manager"), "{shown}");
@@ -255,17 +286,18 @@ fn the_demo_sends_nothing_to_the_network_by_default() {
     let _lock = lock_demo();
     let Some(host) = Namespace::new() else { return };
     let neighbour = host.neighbour("10.78.1");
-    let run = |options: &[&str]| {
+    let packets_after_demo = |options: &[&str]| {
         let dir = tempfile::tempdir().unwrap();
         let mut demo = host.command(binary());
         demo.args(["demo", "--json", "--for", "1s", "-o"]).arg(dir.path().join("run"));
         demo.arg(format!("target:=save:{}", text(&dir.path().join("view.rrd")))).args(options);
-        let demo = StoppedOnDrop(Child::spawn(&mut demo));
-        let (report, succeeded) = report(demo, Duration::from_secs(120));
+        let demo = Demo(Child::spawn(&mut demo));
+        let (report, succeeded) = await_report(demo, Duration::from_secs(120));
         assert!(succeeded, "{report}");
         neighbour.received("eth0")
     };
-    assert_eq!(run(&[]), 0);
-    assert_eq!(run(&["--dds", "rustdds"]), 0);
-    assert!(run(&["interface:=10.78.1.1"]) > 0);
+
+    assert_eq!(packets_after_demo(&[]), 0);
+    assert_eq!(packets_after_demo(&["--dds", "rustdds"]), 0);
+    assert!(packets_after_demo(&["interface:=10.78.1.1"]) > 0);
 }

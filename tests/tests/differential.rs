@@ -1,4 +1,5 @@
-//! Generated SQL has the same results as in DuckDB. `tests/differential` has the generator, and `make differential` runs it for longer.
+//! Generated SQL has the same results as in DuckDB. `tests/differential` has the generator, and
+//! `make differential` runs it for longer.
 
 use tidewire_tests::{Peer, binary};
 

@@ -1,4 +1,5 @@
-//! The manual matches the command line, its links resolve, and its tutorial and its cluster guide run as typed.
+//! The manual matches the command line, its links resolve, and its tutorial and its cluster guide
+//! run as typed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -37,7 +38,7 @@ fn pages() -> Vec<PathBuf> {
 }
 
 /// Sections of docs/reference/commands.md whose heading is a command in backticks.
-fn sections() -> BTreeMap<String, String> {
+fn command_sections() -> BTreeMap<String, String> {
     let mut sections = BTreeMap::<String, String>::new();
     let mut current = None;
     for line in read(&root().join("docs/reference/commands.md")).lines() {
@@ -74,14 +75,16 @@ fn the_json_of_every_command_is_told_and_every_heading_has_its_command() {
     let help = HelpPage::all();
     let commands: BTreeSet<String> = help.iter().skip(1).map(HelpPage::command).collect();
     assert!(commands.len() > 20, "{commands:?}");
-    let headings: BTreeSet<String> = sections().into_keys().collect();
+
+    let headings: BTreeSet<String> = command_sections().into_keys().collect();
     let unknown: Vec<&String> = headings.difference(&commands).collect();
     assert!(unknown.is_empty(), "docs/reference/commands.md has headings of {unknown:?}");
-    let doers = help.iter().skip(1).filter(|page| page.does_work());
-    let doers: BTreeSet<String> = doers.map(HelpPage::command).collect();
-    let told = commands_with_json();
+
+    let working = help.iter().skip(1).filter(|page| page.does_work());
+    let working: BTreeSet<String> = working.map(HelpPage::command).collect();
+    let documented = commands_with_json();
     assert_eq!(
-        told, doers,
+        documented, working,
         "the JSON table of docs/reference/commands.md (left) and `tidewire --help` (right) differ"
     );
 }
@@ -89,7 +92,8 @@ fn the_json_of_every_command_is_told_and_every_heading_has_its_command() {
 #[test]
 fn every_option_in_a_section_is_one_of_its_command() {
     let option = Regex::new(r"`(--?[a-z][a-z-]*)").unwrap();
-    let sections = sections();
+    let sections = command_sections();
+
     for page in HelpPage::all().iter().skip(1) {
         let Some(section) = sections.get(&page.command()) else { continue };
         for found in option.captures_iter(section) {
@@ -99,8 +103,10 @@ fn every_option_in_a_section_is_one_of_its_command() {
 }
 
 /// The words of a command line as a shell splits them; enough for what documents show.
-fn words(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+fn shell_words(line: &str) -> Vec<String> {
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
     for c in line.chars() {
         match (quote, c) {
             (Some(open), _) if c == open => quote = None,
@@ -116,44 +122,53 @@ fn words(line: &str) -> Vec<String> {
     words
 }
 
+/// The lines in a page's code blocks that call `tidewire`, each joined with its continuations.
+fn command_lines(page: &Path) -> Vec<String> {
+    let text = read(page).replace("\\\n", " ");
+    let mut lines = Vec::new();
+    let mut fenced = false;
+    for line in text.lines() {
+        if line.trim_start().starts_with("```") {
+            fenced = !fenced;
+            continue;
+        }
+        let line = line.trim().trim_start_matches("$ ");
+        if fenced && line.starts_with("tidewire ") {
+            lines.push(line.to_owned());
+        }
+    }
+    lines
+}
+
+/// Asserts that the command and the options in a line exist. `help` has the pages by their path.
+fn assert_command_exists(help: &BTreeMap<Vec<String>, HelpPage>, page: &Path, line: &str) {
+    // The arguments end at a pipe, a redirection or a comment.
+    let words: Vec<String> = shell_words(line)
+        .into_iter()
+        .skip(1)
+        .take_while(|word| !["|", "#", ">", "&&", "&"].contains(&word.as_str()))
+        .collect();
+    let depth = (1..=words.len()).take_while(|depth| help.contains_key(&words[..*depth])).count();
+
+    let place = format!("{}: `{line}`", page.display());
+    assert!(depth > 0, "{place}: no such command");
+    let command = &help[&words[..depth]];
+    assert!(command.does_work(), "{place}: no such subcommand");
+    for word in words.iter().filter(|word| word.starts_with('-') && word.len() > 1) {
+        let option = word.split('=').next().unwrap_or_default();
+        assert!(command.takes(option), "{place}: {} takes no {option}", command.command());
+    }
+}
+
 #[test]
 fn command_lines_in_documents_exist() {
     let help: BTreeMap<Vec<String>, HelpPage> =
         HelpPage::all().into_iter().map(|page| (page.path.clone(), page)).collect();
+
     let mut seen = 0;
     for page in pages() {
-        let text = read(&page).replace("\\\n", " ");
-        let mut fenced = false;
-        for line in text.lines() {
-            if line.trim_start().starts_with("```") {
-                fenced = !fenced;
-                continue;
-            }
-            let line = line.trim().trim_start_matches("$ ");
-            let Some(rest) = line.strip_prefix("tidewire ").filter(|_| fenced) else { continue };
-            // A pipe or a comment ends it.
-            let words: Vec<String> = words(rest);
-            let words: Vec<&String> = words
-                .iter()
-                .take_while(|word| !["|", "#", ">", "&&", "&"].contains(&word.as_str()))
-                .collect();
-            let mut path = Vec::new();
-            for word in &words {
-                let longer = [&path[..], &[(*word).clone()]].concat();
-                if !help.contains_key(&longer) {
-                    break;
-                }
-                path = longer;
-            }
-            let place = format!("{}: `{line}`", page.display());
-            let Some(command) = help.get(&path).filter(|command| !command.path.is_empty()) else {
-                panic!("{place}: no such command");
-            };
-            assert!(command.does_work(), "{place}: no such subcommand");
-            for word in words.iter().filter(|word| word.starts_with('-') && word.len() > 1) {
-                let option = word.split('=').next().unwrap_or_default();
-                assert!(command.takes(option), "{place}: {} takes no {option}", command.command());
-            }
+        for line in command_lines(&page) {
+            assert_command_exists(&help, &page, &line);
             seen += 1;
         }
     }
@@ -171,14 +186,26 @@ fn anchor(heading: &str) -> String {
 }
 
 /// Whether an existing file is below a folder, after resolving `..`.
-fn inside(file: &Path, folder: &Path) -> bool {
+fn is_inside(file: &Path, folder: &Path) -> bool {
     file.canonicalize().unwrap().starts_with(folder.canonicalize().unwrap())
+}
+
+/// Whether a file exists and, if it is a page, has this section. An empty section is its top.
+fn target_exists(file: &Path, section: &str) -> bool {
+    if !file.exists() {
+        return false;
+    }
+    if section.is_empty() || file.extension().is_none_or(|extension| extension != "md") {
+        return true;
+    }
+    read(file).lines().any(|line| line.starts_with('#') && anchor(line) == section)
 }
 
 #[test]
 fn links_lead_somewhere() {
     let link = Regex::new(r"\]\(([^)\s]+)\)").unwrap();
     let docs = root().join("docs");
+
     let mut broken = Vec::new();
     for page in pages() {
         for found in link.captures_iter(&read(&page)) {
@@ -186,23 +213,19 @@ fn links_lead_somewhere() {
             if target.contains("://") || target.starts_with("mailto:") {
                 continue;
             }
+
             let folder = page.parent().unwrap();
             let (path, section) = target.split_once('#').unwrap_or((target, ""));
             let file = if path.is_empty() { page.clone() } else { folder.join(path) };
-            let exists = file.exists()
-                && (section.is_empty()
-                    || file.extension().is_none_or(|extension| extension != "md")
-                    || read(&file)
-                        .lines()
-                        .any(|line| line.starts_with('#') && anchor(line) == section));
-            if !exists {
+            if !target_exists(&file, section) {
                 broken.push(format!("{}: {target}", page.display()));
-            } else if folder.starts_with(&docs) && !inside(&file, &docs) {
+            } else if folder.starts_with(&docs) && !is_inside(&file, &docs) {
                 // The website contains only docs/.
                 broken.push(format!("{}: name {target} in backticks instead", page.display()));
             }
         }
     }
+
     assert!(broken.is_empty(), "broken links: {broken:#?}");
 }
 
@@ -218,6 +241,7 @@ fn no_page_links_to_the_unpublished_repository() {
 fn every_page_is_in_the_summary() {
     let docs = root().join("docs");
     let summary = read(&docs.join("SUMMARY.md"));
+
     let mut missing = Vec::new();
     for page in pages() {
         let Ok(name) = page.strip_prefix(&docs) else { continue };
@@ -228,10 +252,12 @@ fn every_page_is_in_the_summary() {
             missing.push(name.to_owned());
         }
     }
+
     assert!(missing.is_empty(), "docs/SUMMARY.md lacks {missing:?}");
 }
 
-/// The first group of the pattern, in the output of the first block with this command.
+/// Asserts that the output of the first block with this command matches the pattern, and returns
+/// the pattern's first group.
 fn find_in(steps: &[Step], command: &str, pattern: &str) -> String {
     let step = steps.iter().find(|step| step.commands.contains(command)).expect(command);
     let output = &step.stdout;
@@ -246,9 +272,13 @@ fn the_cluster_guide_works_as_typed() {
     let Some(steps) = run_page("docs/guides/cluster.md", &options) else { return };
     let find = |command: &str, pattern: &str| find_in(&steps, command, pattern);
     let number = r"(?m)^ *(\d+) *$";
+
+    // One recorder has the rows, and then three replicas do.
     assert_eq!(find("-d n1", number), "100");
     find("-d n2", r"(?s)(leads.*follows.*follows|follows.*leads.*follows|follows.*follows.*leads)");
     assert_eq!(find("-d n2", number), "100");
+
+    // A second group takes half of the slots, and a drain loses nothing.
     assert_eq!(find("-d n4", number), "200");
     find("-d n4", r"(?ms)(^a +active +50.*^b +active +50)");
     find("EXPLAIN", r"(groups=\[a\]|groups=\[b\])");
@@ -270,6 +300,7 @@ fn the_tutorial_works_as_typed() {
     find("--topic current", "(plant/pump2 .*stuck)");
     find("vibration.twm", r"(plant/pump1 .* vibration\.[xyz])");
     find("FROM truth", "(plant/pump1 +bearing)");
+
     let replayed = find("tidewire replay", r"(?m)^ *(\d+) *$");
     assert_eq!(replayed, recorded.replace(',', ""));
 }
@@ -277,35 +308,46 @@ fn the_tutorial_works_as_typed() {
 #[test]
 fn the_script_that_builds_ddsperf_finds_the_sources_of_the_pinned_version() {
     let script = root().join("deploy/ddsperf.sh");
-    let said = Command::new(&script).arg("--sources").output().unwrap();
-    let (folder, complaint) =
-        (String::from_utf8_lossy(&said.stdout), String::from_utf8_lossy(&said.stderr));
-    assert!(said.status.success(), "{complaint}");
+    let output = Command::new(&script).arg("--sources").output().unwrap();
+    let folder = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+
+    assert!(output.status.success(), "{stderr}");
     let program = Path::new(folder.trim()).join("src/tools/ddsperf/ddsperf.c");
-    assert!(program.is_file(), "there is no {}: {complaint}", program.display());
+    assert!(program.is_file(), "there is no {}: {stderr}", program.display());
 }
 
-/// bindgen takes no other library of clang's for libclang, so the script that installs it must not either.
+/// Runs `have_libclang` of `deploy/setup.sh` on a system whose `ldconfig` prints `by_linker`, and
+/// whose library folders have the file `in_folders`.
+fn finds_libclang(by_linker: &str, in_folders: &str) -> bool {
+    let script = r#"eval "$(sed -n '/^have_libclang()/,/^}/p' "$1")"; have_libclang"#;
+    let stub_printing = |what: &str| format!("{{ [[ -n '{what}' ]] && echo '{what}'; }}");
+    let linker = stub_printing(by_linker);
+    let folders = stub_printing(in_folders);
+    let functions =
+        format!("set -euo pipefail; ldconfig() {linker}; compgen() {folders}; {script}");
+
+    Command::new("bash")
+        .args(["-c", &functions, "setup"])
+        .arg(root().join("deploy/setup.sh"))
+        .env_remove("LIBCLANG_PATH")
+        .status()
+        .unwrap()
+        .success()
+}
+
+/// bindgen takes no other library of clang's for libclang, so the script that installs it must not
+/// either.
 #[test]
 fn the_setup_script_knows_libclang_from_libraries_beside_it() {
-    let found = |by_linker: &str, in_folders: &str| {
-        let script = r#"eval "$(sed -n '/^have_libclang()/,/^}/p' "$1")"; have_libclang"#;
-        let says = |what: &str| format!("{{ [[ -n '{what}' ]] && echo '{what}'; }}");
-        let (linker, folders) = (says(by_linker), says(in_folders));
-        let functions =
-            format!("set -euo pipefail; ldconfig() {linker}; compgen() {folders}; {script}");
-        Command::new("bash")
-            .args(["-c", &functions, "setup"])
-            .arg(root().join("deploy/setup.sh"))
-            .env_remove("LIBCLANG_PATH")
-            .status()
-            .unwrap()
-            .success()
-    };
-    assert!(found("libclang-14.so.1 (libc6,x86-64) => /lib/libclang-14.so.1", ""));
-    assert!(found("", "/usr/lib/llvm-14/lib/libclang.so.1"));
-    assert!(!found("libclang-cpp.so.14 => /lib/libclang-cpp.so.14", "/x/lib/libclang-cpp.so.14"));
-    assert!(!found("", "/usr/lib/llvm-14/lib/libclangTidy.a"));
+    assert!(finds_libclang("libclang-14.so.1 (libc6,x86-64) => /lib/libclang-14.so.1", ""));
+    assert!(finds_libclang("", "/usr/lib/llvm-14/lib/libclang.so.1"));
+
+    assert!(!finds_libclang(
+        "libclang-cpp.so.14 => /lib/libclang-cpp.so.14",
+        "/x/lib/libclang-cpp.so.14"
+    ));
+    assert!(!finds_libclang("", "/usr/lib/llvm-14/lib/libclangTidy.a"));
 }
 
 #[test]

@@ -1,4 +1,7 @@
 //! Retention deletes nothing because of a wrong clock or an outdated policy.
+//!
+//! Each test writes a row to `pump` that must stay, restarts a recorder, and waits until retention
+//! has removed a row that is really too old.
 
 use std::path::{Path, PathBuf};
 
@@ -8,13 +11,13 @@ use tidewire_tests::{FAKETIME_LIBRARY, Node, Server, cluster, free_address, unti
 const SECOND: i64 = 1_000_000_000;
 const DAY: i64 = 86_400 * SECOND;
 
-fn count(node: &Node<'_>, table: &str) -> Option<u64> {
+fn row_count(node: &Node<'_>, table: &str) -> Option<u64> {
     let (_, csv) = Server::get_csv(&node.http, &format!("SELECT count(*) FROM {table}")).ok()?;
     csv.lines().nth(1)?.parse().ok()
 }
 
 /// Writes a row, and has it flushed into a file of its own.
-fn write_file(node: &Node<'_>, table: &str, time: i64) {
+fn write_flushed_row(node: &Node<'_>, table: &str, time: i64) {
     let lines = format!("{table} v=1 {time}\nflushed v=1 {time}");
     let key = rand::random::<u64>().to_string();
     until("the write is acknowledged", || node.endpoint().write(&key, &lines));
@@ -23,14 +26,14 @@ fn write_file(node: &Node<'_>, table: &str, time: i64) {
 
 /// Returns once retention has run on all of these recorders, whose limit is below 1,000 days.
 fn await_expiry(nodes: &[Node<'_>]) {
-    write_file(&nodes[0], "ancient", now_ns() - 1_000 * DAY);
+    write_flushed_row(&nodes[0], "ancient", now_ns() - 1_000 * DAY);
     for node in nodes {
-        until("an ancient row expires", || count(node, "ancient") == Some(0));
+        until("an ancient row expires", || row_count(node, "ancient") == Some(0));
     }
 }
 
 /// A file with the offset of a recorder's clock. `None` if the test is skipped.
-fn fake_clock(dir: &Path) -> Option<PathBuf> {
+fn clock_400_days_ahead(dir: &Path) -> Option<PathBuf> {
     if !Path::new(FAKETIME_LIBRARY).exists() {
         tidewire_skip::skip_without_package("faketime");
         return None;
@@ -43,54 +46,60 @@ fn fake_clock(dir: &Path) -> Option<PathBuf> {
 #[test]
 fn a_server_that_restarts_with_a_wrong_clock_keeps_its_rows() {
     let dir = tempfile::tempdir().unwrap();
-    let Some(clock) = fake_clock(dir.path()) else { return };
+    let Some(clock) = clock_400_days_ahead(dir.path()) else { return };
     let options = ["--http", &free_address(), "--keep", "30d"];
     let mut node = Node::started(None, dir.path().join("recording"), &options);
-    write_file(&node, "pump", now_ns());
+    write_flushed_row(&node, "pump", now_ns());
     node.server.take().unwrap().stop();
 
     node.clock = Some(clock);
     node.start();
     await_expiry(std::slice::from_ref(&node));
-    assert_eq!(count(&node, "pump"), Some(1));
+
+    assert_eq!(row_count(&node, "pump"), Some(1));
 }
 
 #[test]
 fn a_replica_that_has_never_known_the_right_time_keeps_its_rows() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let Some(clock) = fake_clock(dirs[2].path()) else { return };
+    let Some(clock) = clock_400_days_ahead(dirs[2].path()) else { return };
     let mut nodes = cluster(None, &dirs, &["--keep", "30d"]);
-    write_file(&nodes[0], "pump", now_ns());
-    until("the replica has the row", || count(&nodes[2], "pump") == Some(1));
+    write_flushed_row(&nodes[0], "pump", now_ns());
+    until("the replica has the row", || row_count(&nodes[2], "pump") == Some(1));
     nodes[2].server.take().unwrap().stop();
 
+    // The replica also forgets which times it has seen.
     let _ = std::fs::remove_file(nodes[2].dir.join("expiry.json"));
     nodes[2].clock = Some(clock);
     nodes[2].start();
     await_expiry(&nodes);
-    assert_eq!(count(&nodes[2], "pump"), Some(1));
+
+    assert_eq!(row_count(&nodes[2], "pump"), Some(1));
 }
 
 #[test]
 fn a_replica_that_returns_does_not_expire_by_the_policy_that_it_knew() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let mut nodes = cluster(None, &dirs, &["--keep", "30d"]);
-    let keep = |node: &Node<'_>, duration: &str| {
+    let set_retention = |node: &Node<'_>, duration: &str| {
         let request =
             format!("POST /query?q=ALTER+RETENTION+POLICY+autogen+ON+tidewire+DURATION+{duration}");
         until("the policy is changed", || !node.web().call(&request, &[], "").1.contains("error"));
     };
-    write_file(&nodes[0], "joined", now_ns());
-    until("all have joined", || nodes.iter().all(|node| count(node, "joined") == Some(1)));
-    keep(&nodes[0], "1h");
+    write_flushed_row(&nodes[0], "joined", now_ns());
+    until("all have joined", || nodes.iter().all(|node| row_count(node, "joined") == Some(1)));
+
+    // The row will expire in 20 seconds, by the last policy that the replica hears of.
+    set_retention(&nodes[0], "1h");
     let due = now_ns() + 20 * SECOND;
-    write_file(&nodes[0], "pump", due - 3_600 * SECOND);
-    until("the replica has the row", || count(&nodes[2], "pump") == Some(1));
+    write_flushed_row(&nodes[0], "pump", due - 3_600 * SECOND);
+    until("the replica has the row", || row_count(&nodes[2], "pump") == Some(1));
     nodes[2].server.take().unwrap().stop();
 
-    keep(&nodes[0], "INF");
+    set_retention(&nodes[0], "INF");
     until("the row is an hour old", || now_ns() > due);
     nodes[2].start();
     await_expiry(&nodes);
-    assert_eq!(count(&nodes[2], "pump"), Some(1));
+
+    assert_eq!(row_count(&nodes[2], "pump"), Some(1));
 }

@@ -1,4 +1,8 @@
-//! A recorder under malformed datagrams, a full disk and SIGKILL: no corruption, and no acknowledged sample is lost.
+//! A recorder under malformed datagrams, a full disk and SIGKILL: no corruption, and no
+//! acknowledged sample is lost.
+//!
+//! The recorder is a process, and most samples come from a simulated pump that writes `vibration`.
+//! Tests of a full disk mount a small file system, and are skipped where that is not permitted.
 
 use std::collections::BTreeMap;
 use std::net::UdpSocket;
@@ -16,16 +20,20 @@ use tidewire_tests::{
 };
 use tidewire_types::sensor::Temperature;
 
-fn samples(dir: &Path, topic: &str) -> u64 {
+fn sample_count(dir: &Path, topic: &str) -> u64 {
     let Ok(reader) = StoreReader::open(dir) else { return 0 };
-    reader.topics().iter().find(|t| t.meta.name == topic).map_or(0, |t| t.samples)
+    reader
+        .topics()
+        .iter()
+        .find(|recorded| recorded.meta.name == topic)
+        .map_or(0, |recorded| recorded.samples)
 }
 
 /// Waits until a topic has this many samples in the recording.
 fn await_samples(dir: &Path, topic: &str, count: u64) {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let found = samples(dir, topic);
+        let found = sample_count(dir, topic);
         if found >= count {
             return;
         }
@@ -35,12 +43,12 @@ fn await_samples(dir: &Path, topic: &str, count: u64) {
 }
 
 /// A command whose standard error goes to a file.
-struct Logged {
+struct LoggedProcess {
     child: Child,
     log: tempfile::NamedTempFile,
 }
 
-impl Logged {
+impl LoggedProcess {
     fn start(args: &[&str], domain: u16) -> Self {
         let log = tempfile::NamedTempFile::new().unwrap();
         let mut command = tidewire(args);
@@ -64,12 +72,18 @@ impl Logged {
 
     /// Asserts that it exits cleanly on SIGINT, and returns its output.
     fn finish(mut self) -> String {
-        let (code, log) = (self.interrupt(), self.log());
+        let code = self.interrupt();
+        let log = self.log();
         assert_eq!(code, Some(0), "{log}");
         assert!(!log.contains("panicked"), "{log}");
         self.child.rest(TIMEOUT).concat()
     }
 }
+
+/// This many of [`rtps_ports`], at the start, are for multicast.
+const MULTICAST_PORTS: usize = 2;
+
+const DATAGRAM_SEED: u64 = 2026;
 
 /// Sends datagrams to every port the domain's participants listen on.
 struct Flood {
@@ -89,10 +103,11 @@ impl Flood {
 
     fn send(&mut self, count: usize) {
         for datagram in self.datagrams.by_ref().take(count) {
-            for (i, port) in self.ports.iter().enumerate() {
-                self.sent +=
-                    u64::from(self.socket.send_to(&datagram, ("127.0.0.1", *port)).is_ok());
-                if i < 2 {
+            for (index, port) in self.ports.iter().enumerate() {
+                if self.socket.send_to(&datagram, ("127.0.0.1", *port)).is_ok() {
+                    self.sent += 1;
+                }
+                if index < MULTICAST_PORTS {
                     // A host without multicast refuses this.
                     self.socket.send_to(&datagram, ("239.255.0.1", *port)).ok();
                 }
@@ -103,12 +118,12 @@ impl Flood {
 
 #[test]
 fn malformed_datagrams_disturb_no_participant() {
-    record_under_flood(Datagrams::new(2026));
+    record_under_flood(Datagrams::new(DATAGRAM_SEED));
 }
 
 #[test]
 fn fragments_of_oversized_samples_disturb_no_participant() {
-    record_under_flood(Datagrams::fragments(2026));
+    record_under_flood(Datagrams::fragments(DATAGRAM_SEED));
 }
 
 /// Records while every participant of the domain is flooded with datagrams.
@@ -117,9 +132,10 @@ fn record_under_flood(datagrams: Datagrams) {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
     let domain = free_domain();
-    let number = domain.to_string();
-    let recorder = Logged::start(&["record", "-o", text(&dir), "--json"], domain);
-    let pump = Logged::pump(domain);
+    let domain_id = domain.to_string();
+    let recorder = LoggedProcess::start(&["record", "-o", text(&dir), "--json"], domain);
+    let pump = LoggedProcess::pump(domain);
+
     // Its samples come over DDS alone, through the flooded sockets.
     let transports = Transports { dds: true, shm: false };
     let outsider =
@@ -138,22 +154,25 @@ fn record_under_flood(datagrams: Datagrams) {
     }
     assert!(flood.sent > 4_000, "only {} datagrams could be sent", flood.sent);
 
-    let seen = samples(&dir, "vibration");
+    let seen = sample_count(&dir, "vibration");
     await_samples(&dir, "vibration", seen + 500);
     await_samples(&dir, "outside", u64::from(ROUNDS));
+
     // A late joiner discovers everything too, though perhaps not in the first second.
     until("a late joiner finds both topics", || {
-        let list = cli(&["topic", "list", "--json", "--domain", &number]).succeeds().json();
+        let list = cli(&["topic", "list", "--json", "--domain", &domain_id]).succeeds().json();
         let topics = list.as_array().unwrap();
-        let there = |name: &str| topics.iter().any(|t| t["topic"] == name && t["writers"] == 1);
-        there("vibration") && there("outside")
+        let is_listed =
+            |name: &str| topics.iter().any(|topic| topic["topic"] == name && topic["writers"] == 1);
+        is_listed("vibration") && is_listed("outside")
     });
-    let memory = memory_kib(recorder.child.pid(), "VmHWM").unwrap() >> 10;
-    assert!(memory < 1024, "the recorder took {memory} MiB");
+    let peak_mib = memory_kib(recorder.child.pid(), "VmHWM").unwrap() >> 10;
+    assert!(peak_mib < 1024, "the recorder took {peak_mib} MiB");
+
     pump.finish();
     let summary: Value = serde_json::from_str(&recorder.finish()).unwrap();
     assert_eq!(summary["topics"]["outside"]["recorded"], ROUNDS);
-    assert_eq!(summary["topics"]["vibration"]["recorded"], samples(&dir, "vibration"));
+    assert_eq!(summary["topics"]["vibration"]["recorded"], sample_count(&dir, "vibration"));
     assert!(summary["topics"]["vibration"]["lost"].is_null(), "{summary}");
     cli(&["verify", text(&dir)]).succeeds();
 }
@@ -161,59 +180,72 @@ fn record_under_flood(datagrams: Datagrams) {
 #[test]
 fn a_full_disk_is_reported_and_recording_resumes_with_free_space() {
     let Some(disk) = SmallDisk::mount(160) else { return };
-    let (dir, domain) = (disk.path().join("recording"), free_domain());
-    let recorder = Logged::start(&["record", "-o", text(&dir), "--json"], domain);
-    let pump = Logged::pump(domain);
+    let dir = disk.path().join("recording");
+    let domain = free_domain();
+    let recorder = LoggedProcess::start(&["record", "-o", text(&dir), "--json"], domain);
+    let pump = LoggedProcess::pump(domain);
     await_samples(&dir, "vibration", 500);
 
     let ballast = disk.fill();
     until("the full disk is reported", || recorder.log().contains("disk is full"));
     let log = recorder.log();
     assert!(log.contains(text(&dir)) && log.contains("free some space"), "{log}");
-    let safe = samples(&dir, "vibration");
+    let stored_before = sample_count(&dir, "vibration");
     cli(&["verify", text(&dir)]).succeeds();
     cli(&["query", "-d", text(&dir), "SELECT count(*) FROM vibration"]).succeeds();
 
     std::fs::remove_file(ballast).unwrap();
-    await_samples(&dir, "vibration", safe + 1_000);
+    await_samples(&dir, "vibration", stored_before + 1_000);
+
     pump.finish();
     let summary: Value = serde_json::from_str(&recorder.finish()).unwrap();
-    assert_eq!(summary["topics"]["vibration"]["recorded"], samples(&dir, "vibration"));
-    assert_eq!(summary["topics"]["vibration"]["received"], samples(&dir, "vibration"));
+    assert_eq!(summary["topics"]["vibration"]["recorded"], sample_count(&dir, "vibration"));
+    assert_eq!(summary["topics"]["vibration"]["received"], sample_count(&dir, "vibration"));
     cli(&["verify", text(&dir)]).succeeds();
 }
 
 #[test]
 fn a_recorder_that_ends_on_a_full_disk_keeps_what_it_acknowledged() {
     let Some(disk) = SmallDisk::mount(160) else { return };
-    let (dir, domain) = (disk.path().join("recording"), free_domain());
-    let mut recorder = Logged::start(&["record", "-o", text(&dir)], domain);
-    let mut pump = Logged::pump(domain);
+    let dir = disk.path().join("recording");
+    let domain = free_domain();
+    let mut recorder = LoggedProcess::start(&["record", "-o", text(&dir)], domain);
+    let mut pump = LoggedProcess::pump(domain);
     await_samples(&dir, "vibration", 500);
+
     let ballast = disk.fill();
     until("the full disk is reported", || recorder.log().contains("disk is full"));
-    let safe = samples(&dir, "vibration");
-    let (code, log) = (recorder.interrupt(), recorder.log());
+    let stored_before = sample_count(&dir, "vibration");
+    let code = recorder.interrupt();
+    let log = recorder.log();
+
     assert_eq!(code, Some(1), "{log}");
-    let last = log.rsplit("error: ").next().unwrap_or_default();
-    assert!(last.contains(text(&dir)) && last.contains("disk is full"), "{log}");
-    assert!(last.contains("free some space"), "no remedy: {log}");
+    let final_error = log.rsplit("error: ").next().unwrap_or_default();
+    assert!(final_error.contains(text(&dir)) && final_error.contains("disk is full"), "{log}");
+    assert!(final_error.contains("free some space"), "no remedy: {log}");
+
     pump.interrupt();
     cli(&["verify", text(&dir)]).succeeds();
-    assert!(samples(&dir, "vibration") >= safe, "{} of {safe}", samples(&dir, "vibration"));
+    assert!(
+        sample_count(&dir, "vibration") >= stored_before,
+        "{} of {stored_before}",
+        sample_count(&dir, "vibration")
+    );
+
     // With free space again, the recording continues.
     std::fs::remove_file(ballast).unwrap();
     cli(&["record", "-o", text(&dir), "--for", "100ms", "--domain", &domain.to_string()])
         .succeeds();
     cli(&["verify", text(&dir)]).succeeds();
-    assert!(samples(&dir, "vibration") >= safe);
+    assert!(sample_count(&dir, "vibration") >= stored_before);
 }
 
 #[test]
 fn a_recorder_that_ends_on_a_full_disk_counts_its_backlog_as_lost() {
     let Some(disk) = SmallDisk::mount(160) else { return };
-    let (dir, domain) = (disk.path().join("recording"), free_domain());
-    let mut recorder = Logged::start(&["record", "-o", text(&dir), "--json"], domain);
+    let dir = disk.path().join("recording");
+    let domain = free_domain();
+    let mut recorder = LoggedProcess::start(&["record", "-o", text(&dir), "--json"], domain);
     let transports = Transports { dds: true, shm: false };
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
     let writer = bus.writer::<Temperature>("boiler", &Qos::reliable()).unwrap();
@@ -225,12 +257,15 @@ fn a_recorder_that_ends_on_a_full_disk_counts_its_backlog_as_lost() {
     };
     write();
     await_samples(&dir, "boiler", 1);
+
     let _ballast = disk.fill();
     until("samples wait", || {
         write();
         recorder.log().contains("recording is blocked")
     });
-    (0..5_000).for_each(|_| write());
+    for _ in 0..5_000 {
+        write();
+    }
     assert!(writer.wait_for_acknowledgments(TIMEOUT));
 
     assert_eq!(recorder.interrupt(), Some(1), "{}", recorder.log());
@@ -243,9 +278,11 @@ fn a_recorder_that_ends_on_a_full_disk_counts_its_backlog_as_lost() {
 #[test]
 fn a_disk_that_is_too_small_from_the_start_is_reported_at_once() {
     let Some(disk) = SmallDisk::mount(24) else { return };
-    let (dir, domain) = (disk.path().join("recording"), free_domain());
-    let mut recorder = Logged::start(&["record", "-o", text(&dir)], domain);
-    let mut pump = Logged::pump(domain);
+    let dir = disk.path().join("recording");
+    let domain = free_domain();
+    let mut recorder = LoggedProcess::start(&["record", "-o", text(&dir)], domain);
+    let mut pump = LoggedProcess::pump(domain);
+
     until("the full disk is reported", || recorder.log().contains("disk is full"));
     assert!(recorder.log().contains(text(&dir)), "{}", recorder.log());
     until("samples wait", || recorder.log().contains("recording is blocked"));
@@ -259,8 +296,9 @@ fn killed_recorders_leave_everything_they_acknowledged() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
     let domain = free_domain();
-    let pump = Logged::pump(domain);
-    let mut promised = BTreeMap::<String, u64>::new();
+    let pump = LoggedProcess::pump(domain);
+
+    let mut acknowledged = BTreeMap::<String, u64>::new();
     for round in 0..3u64 {
         let mut recorder = Launched::start(
             &json!({"name": "recorder", "kind": "record", "domain": domain, "params": {"dir": dir}}),
@@ -268,23 +306,26 @@ fn killed_recorders_leave_everything_they_acknowledged() {
         // Somewhere between a few commits and a sealed block or two.
         let enough = 200 + rand::random_range(0..2500);
         let recorded = |topic: &Value| topic["recorded"].as_u64().unwrap_or(0);
-        let stats = recorder.receive("stats", |it| recorded(&it["topics"]["vibration"]) >= enough);
+        let stats =
+            recorder.receive("stats", |stats| recorded(&stats["topics"]["vibration"]) >= enough);
         recorder.child.signal(libc::SIGKILL);
         recorder.child.wait(TIMEOUT);
         for (topic, counts) in stats["topics"].as_object().unwrap() {
-            *promised.entry(topic.clone()).or_default() += recorded(counts);
+            *acknowledged.entry(topic.clone()).or_default() += recorded(counts);
         }
+
         cli(&["verify", text(&dir)]).succeeds();
-        for (topic, count) in &promised {
-            let found = samples(&dir, topic);
+        for (topic, count) in &acknowledged {
+            let found = sample_count(&dir, topic);
             assert!(
                 found >= *count,
                 "round {round} (killed after {enough}): {found} of {count} {topic}"
             );
         }
     }
+
     pump.finish();
-    assert!(promised.contains_key("temperature"), "{promised:?}");
+    assert!(acknowledged.contains_key("temperature"), "{acknowledged:?}");
     assert_runs(&dir, "vibration", 3);
 }
 
@@ -296,6 +337,7 @@ fn assert_runs(dir: &Path, topic: &str, runs: usize) {
         let info = sample.unwrap().1.info;
         sequences.entry(info.writer).or_default().push(info.sequence);
     }
+
     for (writer, mut numbers) in sequences {
         numbers.sort_unstable();
         let doubled = numbers.windows(2).filter(|pair| pair[0] == pair[1]).count();

@@ -1,4 +1,7 @@
 //! Timestamp fields and list fields, from files, over HTTP and in clusters.
+//!
+//! Most tests import [`BOOK`] into the table `t`. Its field `sent` is a timestamp, and `bids` is a
+//! list of structs.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +17,15 @@ const BOOK: &str = "SELECT to_timestamp_nanos(1767258000000000000 + n * 10000000
     CASE WHEN n = 0 THEN [named_struct('price', 1.5, 'size', 3)] END AS bids, \
     n FROM (VALUES (0), (1)) AS rows(n)";
 
+/// Needs both types: it gives the nanoseconds since `sent`, and the price of the first bid.
 const DELAYS: &str = "SELECT CAST(time - sent AS BIGINT), bids[1].price FROM t ORDER BY time";
+
+/// The result of [`DELAYS`] for [`BOOK`], as [`query_rows`] returns it. The second row is all NULL.
+const BOOK_DELAYS: &str = "7,1.5 ,";
+
+/// The formats of a recording without and with such fields.
+const PLAIN_FORMAT: u64 = 2;
+const TYPED_FORMAT: u64 = 6;
 
 /// A recording, and files beside it.
 struct Folder(TempDir);
@@ -29,8 +40,9 @@ impl Folder {
     }
 
     /// Writes [`BOOK`] as a Parquet file.
-    fn book(&self) -> PathBuf {
-        let (empty, file) = (self.path("empty"), self.path("book.parquet"));
+    fn write_book(&self) -> PathBuf {
+        let empty = self.path("empty");
+        let file = self.path("book.parquet");
         tidewire_store::Store::open(&empty, Default::default()).unwrap().close().unwrap();
         cli(&["export", "-d", text(&empty), "--sql", BOOK, "-o", text(&file)]).succeeds();
         file
@@ -48,7 +60,7 @@ fn import(file: &Path, dir: &Path, options: &[&str]) -> CommandOutput {
 }
 
 /// The rows of a result as CSV, with a space between them.
-fn rows(dir: &Path, sql: &str) -> String {
+fn query_rows(dir: &Path, sql: &str) -> String {
     let out = cli(&["query", "-d", text(dir), "--format", "csv", sql]).succeeds().out;
     out.lines().skip(1).collect::<Vec<_>>().join(" ")
 }
@@ -60,8 +72,8 @@ fn format_of(dir: &Path) -> u64 {
 #[test]
 fn order_books_give_the_results_of_duckdb() {
     let dir = scratch();
-    let done = Peer::run_python("books_peer.py", &[text(&binary()), text(dir.path())]);
-    assert_eq!(done[0]["rows"], 600);
+    let report = Peer::run_python("books_peer.py", &[text(&binary()), text(dir.path())]);
+    assert_eq!(report[0]["rows"], 600);
 }
 
 #[test]
@@ -73,29 +85,34 @@ fn a_further_column_of_iso_times_is_a_timestamp() {
         2026-10-25T03:00:00Z,NULL,2026-12-31T00:00:00Z,2026-10-25\n";
     let folder = Folder(scratch());
     let options = ["--zone", "Europe/Berlin", "--json"];
+
     folder.import_text(csv, &options);
-    assert_eq!(format_of(&folder.dir()), 6);
+
+    assert_eq!(format_of(&folder.dir()), TYPED_FORMAT);
     // The first two lie in the hour that comes twice.
     let delays = "SELECT coalesce(CAST(time - sent AS BIGINT), -1) FROM t ORDER BY time";
-    assert_eq!(rows(&folder.dir(), delays), "1 500000000 1000000000 -1");
+    assert_eq!(query_rows(&folder.dir(), delays), "1 500000000 1000000000 -1");
+    // A column with a time out of range, or with dates alone, stays text.
     let others = "SELECT DISTINCT arrow_typeof(until), arrow_typeof(day) FROM t";
-    assert_eq!(rows(&folder.dir(), others), "Utf8,Utf8");
+    assert_eq!(query_rows(&folder.dir(), others), "Utf8,Utf8");
     assert_eq!(folder.import_text(csv, &options).json()[0]["known"], 4);
 
     let plain = Folder(scratch());
     plain.import_text(csv, &["--text", "sent"]);
-    assert_eq!(rows(&plain.dir(), "SELECT min(sent) FROM t"), "2026-10-25 02:29:59.5");
-    assert_eq!(format_of(&plain.dir()), 2, "earlier releases still open it");
+    assert_eq!(query_rows(&plain.dir(), "SELECT min(sent) FROM t"), "2026-10-25 02:29:59.5");
+    assert_eq!(format_of(&plain.dir()), PLAIN_FORMAT, "earlier releases still open it");
 }
 
 #[test]
 fn fields_that_began_as_strings_stay_strings() {
     let folder = Folder(scratch());
     folder.import_text("time,sent,bids\n2026-01-01T08:00:00Z,early,few\n", &[]);
+
     for _ in 0..2 {
-        import(&folder.book(), &folder.dir(), &[])
+        import(&folder.write_book(), &folder.dir(), &[])
             .stderr_contains(&["`sent` is not a timestamp", "`bids` is not a list"]);
     }
+
     assert_eq!(
         query(&folder.dir(), "SELECT sent, bids FROM t WHERE sent IS NOT NULL ORDER BY time"),
         json!([
@@ -103,41 +120,49 @@ fn fields_that_began_as_strings_stay_strings() {
             {"sent": "2026-01-01T08:59:59.999999993", "bids": "[{price: 1.5, size: 3}]"},
         ])
     );
-    assert_eq!(format_of(&folder.dir()), 2);
+    assert_eq!(format_of(&folder.dir()), PLAIN_FORMAT);
 }
 
 #[test]
 fn the_types_survive_rules_a_tier_and_a_backup() {
     let folder = Folder(scratch());
-    let (dir, rules, tier) = (folder.dir(), folder.path("rules.yaml"), folder.path("tier"));
+    let dir = folder.dir();
+    let rules = folder.path("rules.yaml");
+    let tier = folder.path("tier");
     std::fs::write(&rules, "rules: [{field: n, range: {min: 0}}]").unwrap();
-    import(&folder.book(), &dir, &["--rules", text(&rules)]);
-    assert_eq!(rows(&dir, DELAYS), "7,1.5 ,");
+
+    import(&folder.write_book(), &dir, &["--rules", text(&rules)]);
+    assert_eq!(query_rows(&dir, DELAYS), BOOK_DELAYS);
+
     cli(&["compact", "-d", text(&dir)]).succeeds();
     cli(&["tier", "-d", text(&dir), "--place", text(&tier), "--older", "1h"]).succeeds();
-    assert_eq!(rows(&dir, DELAYS), "7,1.5 ,");
-    let (repository, restored) = (folder.path("backups"), folder.path("restored"));
+    assert_eq!(query_rows(&dir, DELAYS), BOOK_DELAYS);
+
+    let repository = folder.path("backups");
+    let restored = folder.path("restored");
     cli(&["backup", "-d", text(&dir), "--repository", text(&repository)]).succeeds();
     cli(&["restore", "--repository", text(&repository), "-d", text(&restored)]).succeeds();
-    assert_eq!(rows(&restored, DELAYS), "7,1.5 ,");
-    assert_eq!(format_of(&restored), 6);
+    assert_eq!(query_rows(&restored, DELAYS), BOOK_DELAYS);
+    assert_eq!(format_of(&restored), TYPED_FORMAT);
 }
 
 #[test]
 fn clients_write_and_influxql_reads_such_fields_as_strings() {
     let folder = Folder(scratch());
-    import(&folder.book(), &folder.dir(), &[]);
+    import(&folder.write_book(), &folder.dir(), &[]);
     let server = Server::serve_with(&folder.dir(), &["--http", "127.0.0.1:0", "--rollup", "1h"]);
-    let (_, influxql) = server.call("POST /query?q=SELECT+sent,bids+FROM+t", &[], "");
-    let first = r#""2026-01-01T08:59:59.999999993Z","[{\"price\":1.5,\"size\":3}]"]"#;
-    assert!(influxql.contains(first), "{influxql}");
 
-    // The first line overwrites a row.
+    let (_, influxql) = server.call("POST /query?q=SELECT+sent,bids+FROM+t", &[], "");
+    let first_row = r#""2026-01-01T08:59:59.999999993Z","[{\"price\":1.5,\"size\":3}]"]"#;
+    assert!(influxql.contains(first_row), "{influxql}");
+
+    // The first line overwrites a row. The second has neither a valid time nor a valid list.
     server.write_lines(
         "t sent=\"2026-01-01T08:59:59Z\",bids=\"[{\\\"price\\\":2}]\" 1767258000000000000\n\
          t sent=\"soon\",bids=\"[1,\" 1767258001000000000",
     );
     assert_eq!(server.sql(DELAYS), "1000000000,2\n,");
+
     until("there is a rollup", || {
         let sql = r#"SELECT last_sent FROM "tidewire.rollup_1h.t""#;
         Server::get_csv(&server.http, sql).is_ok_and(|(_, body)| body.contains("soon"))
@@ -147,6 +172,8 @@ fn clients_write_and_influxql_reads_such_fields_as_strings() {
     let counts = "SELECT count(sent) FROM t GROUP BY date_bin(INTERVAL '1 hour', time)";
     assert_eq!(server.sql(counts), "1", "the rollup has also counted the string that is no time");
     server.stop();
+
+    // Queries and exports warn of the invalid values.
     for (field, warning) in [("sent", "that are no time"), ("bids[1]", "no JSON array")] {
         let sql = format!("SELECT {field} FROM t");
         cli(&["query", "-d", text(&folder.dir()), "--format", "csv", &sql])
@@ -165,7 +192,7 @@ fn an_element_of_another_type_is_null_with_a_warning() {
     let dir = folder.dir();
     let sql = "SELECT sum(bids[1].size) FROM t";
     let sum_sizes = ["query", "-d", text(&dir), "--format", "csv", sql];
-    import(&folder.book(), &dir, &[]);
+    import(&folder.write_book(), &dir, &[]);
     assert_eq!(cli(&sum_sizes).succeeds().err, "");
 
     let fraction = r#"{"time": "2026-01-01T09:00:02Z", "bids": [{"price": 2, "size": 0.5}]}"#;
@@ -177,15 +204,17 @@ fn an_element_of_another_type_is_null_with_a_warning() {
 fn every_recorder_of_a_sharded_cluster_has_the_types() {
     let folder = Folder(scratch());
     let mut groups = Groups::start(&[("a", 2)], &[]);
-    let book = std::fs::read(folder.book()).unwrap();
+    let book = std::fs::read(folder.write_book()).unwrap();
     let (status, body) =
         groups.nodes[0].web().call("POST /api/v1/import?name=t.parquet", &[], book);
     assert_eq!(status, 200, "{body}");
+
     groups.add("b", 1, &[]);
     let line = "t sent=\"2100-01-01T00:00:00Z\",bids=\"[{\\\"price\\\":2}]\" 4102444800000000009";
     groups.nodes[2].web().write_lines(line);
+
     for node in &groups.nodes {
         until("all rows are there", || node.web().sql(DELAYS) == "7,1.5\n,\n9,2");
     }
-    until("the replica has the format", || format_of(&groups.nodes[1].dir) == 6);
+    until("the replica has the format", || format_of(&groups.nodes[1].dir) == TYPED_FORMAT);
 }

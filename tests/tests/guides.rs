@@ -106,6 +106,7 @@ fn every_guide_has_a_test() {
         .filter(|path| path.extension().is_some_and(|extension| extension == "md"))
         .map(|path| path.file_name().unwrap().to_string_lossy().into_owned())
         .collect();
+
     let differing: Vec<&String> = tested.symmetric_difference(&present).collect();
     assert!(differing.is_empty(), "the list in this file and docs/guides differ in {differing:?}");
 }
@@ -114,6 +115,7 @@ fn every_guide_has_a_test() {
 fn the_runner_refuses_a_faulty_guide() {
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("faulty.md");
+
     for (text, complaint) in [
         ("## Later\n```sh\necho 1\n```\n```text\n1\n```\n", "does not open with a task"),
         ("```sh\necho 1\n```\n", "shows no output"),

@@ -1,4 +1,7 @@
-//! Which files of a crate import which, by `use` or by path. A re-export counts as an import of the file that has the item.
+//! Which files of a crate import which, by `use` or by path. A re-export counts as an import of the
+//! file that has the item.
+//!
+//! `architecture.rs` checks the layers and the cycles of the large crates with this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -15,35 +18,37 @@ impl Imports {
         let mut tree = Modules::default();
         tree.add_crate("this", src);
         let file = |module: &Module| module.file.strip_prefix(src).unwrap().display().to_string();
+
         let mut imports = BTreeMap::<String, BTreeSet<String>>::new();
         for (path, module) in &tree.modules {
-            let mut paths = Paths::default();
-            module.items.clone().iter_mut().for_each(|item| paths.visit_item_mut(item));
-            let imported = paths.0.iter().filter_map(|written| {
-                // The rest of a path may be a method or a variant.
-                let mut prefixes = (1..=written.len()).rev();
-                let item =
-                    prefixes.find_map(|end| tree.resolve(path, &written[..end], MAX_HOPS))?;
-                // A module is imported through the paths that use it.
-                let is_item = !tree.modules.contains_key(&item);
-                is_item.then(|| file(&tree.modules[&item[..item.len() - 1]]))
-            });
+            let mut paths = PathCollector::default();
+            for mut item in module.items.clone() {
+                paths.visit_item_mut(&mut item);
+            }
+            let imported = paths
+                .0
+                .iter()
+                .filter_map(|written| defining_module(&tree, path, written))
+                .map(file);
             imports.entry(file(module)).or_default().extend(imported);
         }
         Self(imports)
     }
 
-    /// The imports of a later layer, and the files that are in no layer. A layer is a folder or file in `src`.
+    /// The imports of a later layer, and the files that are in no layer. A layer is a folder or
+    /// file in `src`.
     pub fn violations(&self, layers: &[&str]) -> Vec<String> {
         let layer =
-            |file: &str| layers.iter().position(|it| file.split(['/', '.']).next() == Some(it));
+            |file: &str| layers.iter().position(|name| file.split(['/', '.']).next() == Some(name));
+
         let mut found = Vec::new();
         for (file, imported) in self.0.iter().filter(|(file, _)| *file != "lib.rs") {
             if layer(file).is_none() {
                 found.push(format!("{file} is in no layer"));
             }
-            let later = imported.iter().filter(|it| *it == "lib.rs" || layer(it) > layer(file));
-            found.extend(later.map(|it| format!("{file} imports {it}")));
+            let later =
+                imported.iter().filter(|target| *target == "lib.rs" || layer(target) > layer(file));
+            found.extend(later.map(|target| format!("{file} imports {target}")));
         }
         found
     }
@@ -51,28 +56,47 @@ impl Imports {
     /// The sets of files that all reach each other through imports.
     pub fn cycles(&self) -> BTreeSet<Vec<&str>> {
         let reached: BTreeMap<&str, _> =
-            self.0.keys().map(|it| (it.as_str(), self.reached(it))).collect();
+            self.0.keys().map(|file| (file.as_str(), self.reached(file))).collect();
         let cycle = |file: &str| -> Vec<&str> {
             reached[file].iter().copied().filter(|other| reached[other].contains(file)).collect()
         };
         reached.keys().map(|file| cycle(file)).filter(|files| files.len() > 1).collect()
     }
 
+    /// The files that `file` imports, directly or through others.
     fn reached(&self, file: &str) -> BTreeSet<&str> {
-        let (mut reached, mut next) = (BTreeSet::new(), vec![&self.0[file]]);
+        let mut reached = BTreeSet::new();
+        let mut next = vec![&self.0[file]];
         while let Some(files) = next.pop() {
-            next.extend(
-                files.iter().filter(|it| reached.insert(it.as_str())).map(|it| &self.0[it]),
-            );
+            for imported in files {
+                if reached.insert(imported.as_str()) {
+                    next.push(&self.0[imported]);
+                }
+            }
         }
         reached
     }
 }
 
-#[derive(Default)]
-struct Paths(Vec<ItemPath>);
+/// The module that defines the item that `written` names in the module at `path`.
+fn defining_module<'a>(
+    tree: &'a Modules,
+    path: &[String],
+    written: &[String],
+) -> Option<&'a Module> {
+    // The rest of a path may be a method or a variant.
+    let mut prefixes = (1..=written.len()).rev();
+    let item = prefixes.find_map(|end| tree.resolve(path, &written[..end], MAX_HOPS))?;
+    // A module is imported through the paths that use it.
+    let is_item = !tree.modules.contains_key(&item);
+    is_item.then(|| &tree.modules[&item[..item.len() - 1]])
+}
 
-impl VisitMut for Paths {
+/// Collects every path in the items that it visits, as it is written.
+#[derive(Default)]
+struct PathCollector(Vec<ItemPath>);
+
+impl VisitMut for PathCollector {
     fn visit_item_use_mut(&mut self, item: &mut syn::ItemUse) {
         let mut module = Module::default();
         module.import(&item.tree, &[], false);
@@ -95,7 +119,9 @@ fn imports_are_followed_through_re_exports_and_paths() {
     ] {
         std::fs::write(src.path().join(file), source).unwrap();
     }
+
     let imports = Imports::of(src.path());
+
     assert_eq!(imports.violations(&["low", "high"]), ["low.rs imports high.rs"]);
     assert_eq!(imports.cycles(), [vec!["high.rs", "low.rs"]].into());
 }

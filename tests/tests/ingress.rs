@@ -1,4 +1,5 @@
-//! Ingress from programs without a Tidewire library: the clients of docs/reference/ingress.md, line protocol and UDP.
+//! Ingress from programs without a Tidewire library: the clients of docs/reference/ingress.md, line
+//! protocol and UDP.
 
 use std::io::Write;
 use std::net::UdpSocket;
@@ -11,7 +12,8 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tidewire_tests::{Child, CommandOutput, cli, free_port, root, text, tidewire, until};
 
-/// A recorder and an ingress, as two processes on a domain of their own.
+/// A recorder and an ingress, as two processes on a domain of their own. The ingress listens on the
+/// Unix sockets `frames` and `lines`, and on a UDP port.
 struct Site {
     dir: TempDir,
     recorder: Child,
@@ -23,32 +25,37 @@ impl Site {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let domain = tidewire_bus::testing::free_domain().to_string();
-        let at = |name: &str| dir.path().join(name);
-        let recording = at("recording");
+        let path_of = |name: &str| dir.path().join(name);
+        let recording = path_of("recording");
         let mut record = tidewire(&["record", "--json", "--name", "recorder", "--domain", &domain]);
         let recorder = Child::spawn(record.arg("-o").arg(&recording));
+
         let udp = free_port();
         let mut ingress =
             tidewire(&["ingress", "--json", "--wait-for", "recorder", "--domain", &domain]);
-        ingress.args(["--listen", &format!("unix://{}", at("frames").display())]);
-        ingress.args(["--listen", &format!("line+unix://{}", at("lines").display())]);
+        ingress.args(["--listen", &format!("unix://{}", path_of("frames").display())]);
+        ingress.args(["--listen", &format!("line+unix://{}", path_of("lines").display())]);
         ingress.args(["--listen", &format!("udp://127.0.0.1:{udp}")]);
         let site = Self { recorder, ingress: Child::spawn(&mut ingress), udp, dir };
-        until("the ingress listens", || UnixStream::connect(site.at("lines")).is_ok());
+        until("the ingress listens", || UnixStream::connect(site.path_of("lines")).is_ok());
         site
     }
 
-    fn at(&self, name: &str) -> PathBuf {
+    fn path_of(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
+    /// The column `n` of a query's result; `None` while the query fails.
     fn count(&self, sql: &str) -> Option<u64> {
-        let recording = self.at("recording");
+        let recording = self.path_of("recording");
         let printed = cli(&["query", "-d", text(&recording), "--json", sql]);
-        (printed.code == Some(0)).then(|| printed.json()[0]["n"].as_u64())?
+        if printed.code != Some(0) {
+            return None;
+        }
+        printed.json()[0]["n"].as_u64()
     }
 
-    /// Stops both; what the ingress counted.
+    /// Stops both processes, and returns the report of the ingress and the folder.
     fn finish(mut self) -> (Value, TempDir) {
         let report = self.ingress.finish(libc::SIGINT);
         self.recorder.finish(libc::SIGINT);
@@ -57,48 +64,61 @@ impl Site {
 }
 
 /// The first fenced block of a language in docs/reference/ingress.md.
-fn example(language: &str) -> String {
+fn documented_example(language: &str) -> String {
     let page = std::fs::read_to_string(root().join("docs/reference/ingress.md")).unwrap();
     let open = format!("```{language}\n");
     let block = page.split(&open).nth(1).and_then(|rest| rest.split("\n```").next());
     block.unwrap_or_else(|| panic!("no {language} example")).to_owned() + "\n"
 }
 
-fn write(path: &Path, content: &str) {
+fn write_file(path: &Path, content: &str) {
     std::fs::write(path, content).unwrap();
 }
 
-#[test]
-fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
-    let site = Site::new();
-    let (socket, script) = (site.at("frames"), site.at("client.py"));
-    write(&script, &example("python"));
+/// The manual's Python client sends ten temperatures.
+fn run_python_client(site: &Site) {
+    let socket = site.path_of("frames");
+    let script = site.path_of("client.py");
+    write_file(&script, &documented_example("python"));
     let printed = CommandOutput::of(Command::new("python3").arg(&script).arg(&socket)).succeeds();
     assert_eq!(
         printed.out.lines().filter(|line| line.ends_with("written")).count(),
         10,
         "{printed}"
     );
+}
 
-    let (source, program) = (site.at("client.c"), site.at("client"));
-    write(&source, &example("c"));
+/// The manual's C client sends ten temperatures.
+fn run_c_client(site: &Site) {
+    let source = site.path_of("client.c");
+    let program = site.path_of("client");
+    write_file(&source, &documented_example("c"));
     let mut compiler = Command::new("cc");
     compiler.args(["-Wall", "-Wextra", "-Werror", "-o"]).arg(&program).arg(&source);
     CommandOutput::of(&mut compiler).succeeds();
-    let printed = CommandOutput::of(Command::new(&program).arg(&socket)).succeeds();
-    assert!(printed.err.is_empty(), "nothing to complain about: {printed}");
 
-    let mut lines = UnixStream::connect(site.at("lines")).unwrap();
+    let printed = CommandOutput::of(Command::new(&program).arg(site.path_of("frames"))).succeeds();
+    assert!(printed.err.is_empty(), "nothing to complain about: {printed}");
+}
+
+/// Sends 20 rows of `oven`, and asserts that none is refused.
+fn send_lines(site: &Site) {
+    let mut lines = UnixStream::connect(site.path_of("lines")).unwrap();
     for i in 0..20 {
         writeln!(lines, "oven,host=a heat={i}.5,on=true {}", 1_700_000_000_000_000_000_i64 + i)
             .unwrap();
     }
     lines.shutdown(std::net::Shutdown::Write).unwrap();
+
     let mut printed = String::new();
     std::io::Read::read_to_string(&mut lines, &mut printed).unwrap();
     assert_eq!(printed, "");
+}
 
+/// Sends ten temperatures over UDP, and one datagram that is no frame.
+fn send_datagrams(site: &Site) {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    // In CDR: the header, the point "kiln" with its length, padding, and the temperature.
     let payload = [b"\0\x01\0\0\x05\0\0\0kiln\0", &[0; 7][..], &50.0_f64.to_le_bytes()].concat();
     let mut frame = Vec::new();
     tidewire_ingress::frame::Frame {
@@ -109,10 +129,21 @@ fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
     }
     .encode(&mut frame)
     .unwrap();
+
     for _ in 0..10 {
         socket.send_to(&frame, ("127.0.0.1", site.udp)).unwrap();
     }
     socket.send_to(b"noise", ("127.0.0.1", site.udp)).unwrap();
+}
+
+#[test]
+fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
+    let site = Site::new();
+
+    run_python_client(&site);
+    run_c_client(&site);
+    send_lines(&site);
+    send_datagrams(&site);
 
     let all = "SELECT count(*) AS n FROM temperature";
     until("30 temperatures are recorded", || site.count(all) == Some(30));
@@ -125,14 +156,12 @@ fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
     let (report, _dir) = site.finish();
     assert_eq!(report["topics"]["temperature"]["written"], 30, "{report}");
     assert_eq!(report["topics"]["oven"]["written"], 20, "{report}");
-    let endpoints = &report["details"]["endpoints"];
-    assert_eq!(endpoints[0]["rejected"], serde_json::json!({}), "{report}");
-    assert_eq!(endpoints[2]["rejected"]["malformed"], 1, "{report}");
-    assert_eq!(endpoints[2]["datagrams"], 11, "{report}");
-    assert!(
-        endpoints[2]["rung"].as_str().is_some_and(|rung| rung.starts_with("busy-poll")),
-        "{report}"
-    );
+    let frames = &report["details"]["endpoints"][0];
+    assert_eq!(frames["rejected"], serde_json::json!({}), "{report}");
+    let udp = &report["details"]["endpoints"][2];
+    assert_eq!(udp["rejected"]["malformed"], 1, "{report}");
+    assert_eq!(udp["datagrams"], 11, "{report}");
+    assert!(udp["rung"].as_str().is_some_and(|rung| rung.starts_with("busy-poll")), "{report}");
 }
 
 /// Under the launcher, the sample counts match from the first sample on.
@@ -140,9 +169,10 @@ fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
 fn the_sample_counts_of_a_launched_ingress_match() {
     let dir = tempfile::tempdir().unwrap();
     let domain = tidewire_bus::testing::free_domain();
-    let (file, socket) = (dir.path().join("plant.yaml"), dir.path().join("in.sock"));
+    let file = dir.path().join("plant.yaml");
+    let socket = dir.path().join("in.sock");
     let client = root().join("tests/interop/lines_client.py");
-    write(
+    write_file(
         &file,
         &format!(
             "sites: {{plant: {{domain: {domain}, namespace: north}}}}\nnodes:\n  \
@@ -156,6 +186,7 @@ fn the_sample_counts_of_a_launched_ingress_match() {
     let output = dir.path().join("run");
     let file = text(&file);
     cli(&["check", file]).succeeds();
+
     let mut launcher =
         Child::spawn(&mut tidewire(&["up", file, "--for", "0", "--json", "-o", text(&output)]));
     let recording = output.join("plant");
@@ -165,6 +196,7 @@ fn the_sample_counts_of_a_launched_ingress_match() {
         printed.code == Some(0) && printed.json()[0]["n"].as_u64() >= Some(500)
     });
     let summary = launcher.finish(libc::SIGINT);
+
     let topics = summary["topics"].as_array().unwrap();
     let level =
         topics.iter().find(|topic| topic["topic"] == "north/level").expect("under its namespace");
@@ -187,10 +219,14 @@ fn usage_errors_are_reported_before_anything_starts() {
     ] {
         cli(&[&["ingress"], args].concat()).fails_with(2, words);
     }
+
+    // A valid endpoint that cannot be bound is a failure, not a usage error.
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let at = format!("udp://{}", taken.local_addr().unwrap());
+    let address = taken.local_addr().unwrap().to_string();
+    let endpoint = format!("udp://{address}");
     let domain = tidewire_bus::testing::free_domain().to_string();
-    cli(&["ingress", "--domain", &domain, "--listen", &at]).fails_with(1, &[&at[6..], "port free"]);
+    cli(&["ingress", "--domain", &domain, "--listen", &endpoint])
+        .fails_with(1, &[&address, "port free"]);
     let args = ["ingress", "--domain", &domain, "--listen", "unix:///no/such/folder/in.sock"];
     cli(&args).fails_with(1, &["/no/such/folder/in.sock", "does the folder exist"]);
 }
@@ -202,6 +238,7 @@ fn every_udp_receive_path_is_benchmarked_against_blocking_recv() {
         tidewire_skip::skip!("{}", printed.err);
         return;
     }
+
     let mut names = Vec::new();
     for metric in printed.succeeds().json_lines() {
         assert_eq!(metric["peer"], "blocking recv", "{metric}");
@@ -220,22 +257,24 @@ fn a_killed_ingress_leaves_nothing_on_its_interface() {
         Ok(pair) => pair,
         Err(error) => return tidewire_skip::skip!("{error}"),
     };
-    let link = || {
+    let link_details = || {
         let show = || Command::new("ip").args(["-d", "link", "show", "va"]).output();
         String::from_utf8_lossy(&pair.here.run(show).unwrap().stdout).into_owned()
     };
-    assert!(!link().contains("xdp"), "{}", link());
+    assert!(!link_details().contains("xdp"), "{}", link_details());
+
     let domain = tidewire_bus::testing::free_domain().to_string();
     let mut ingress =
         tidewire(&["ingress", "--domain", &domain, "--listen", "udp://10.9.0.1:7500"]);
     let ingress = pair.here.run(move || Child::spawn(&mut ingress));
     let start = Instant::now();
-    while !link().contains("xdp") {
+    while !link_details().contains("xdp") {
         if start.elapsed() > Duration::from_secs(20) {
             return tidewire_skip::skip!("AF_XDP does not work here");
         }
         std::thread::sleep(Duration::from_millis(20));
     }
+
     ingress.signal(libc::SIGKILL);
-    until("the XDP program is detached", || !link().contains("xdp"));
+    until("the XDP program is detached", || !link_details().contains("xdp"));
 }

@@ -1,5 +1,8 @@
-//! Interoperability with Cyclone DDS: its topics are listed, echoed, recorded and replayed, with and without
-//! knowing their types, and our types reach its readers, sample by sample.
+//! Interoperability with Cyclone DDS: its topics are listed, echoed, recorded and replayed, with
+//! and without knowing their types, and our types reach its readers, sample by sample.
+//!
+//! The other side is `tests/interop/peer.py`, which prints each payload in hexadecimal. Its types
+//! `Valve`, which has a key, and `Tick` are in `tests/interop/works.idl`.
 
 use std::path::Path;
 
@@ -7,10 +10,11 @@ use tidewire_bus::testing::free_domain;
 use tidewire_tests::interop::tools::{self, record};
 use tidewire_tests::{Child, Peer, TIMEOUT, cli, query, root, text, tidewire, until};
 
+/// The number of samples that the peer writes or reads.
 const COUNT: usize = 200;
 
 /// The CDR of every recorded sample of a topic, in hex, in time order.
-fn recorded(dir: &Path, topic: &str) -> Vec<String> {
+fn recorded_payloads(dir: &Path, topic: &str) -> Vec<String> {
     tools::recorded(dir, topic).iter().map(|payload| hex(payload)).collect()
 }
 
@@ -26,24 +30,25 @@ fn payloads(peer: &Child, event: &str) -> Vec<String> {
 
 /// Records what Cyclone publishes, and returns the payloads that the peer reports as sent.
 fn record_from_cyclone(ty: &str, topic: &str, dir: &Path, types: Option<&Path>) -> Vec<String> {
-    let number = free_domain();
-    let mut recorder = record(number, topic, dir, types);
-    let mut publisher = Peer::cyclone("pub", number, topic, ty, COUNT);
+    let domain = free_domain();
+    let mut recorder = record(domain, topic, dir, types);
+    let mut publisher = Peer::cyclone("pub", domain, topic, ty, COUNT);
     let sent = payloads(&publisher, "sent");
     publisher.event("done", TIMEOUT);
-    until("all samples are recorded", || recorded(dir, topic).len() >= COUNT);
+    until("all samples are recorded", || recorded_payloads(dir, topic).len() >= COUNT);
+
     publisher.close_stdin();
     publisher.wait(TIMEOUT);
     recorder.stop(libc::SIGINT);
     sent
 }
 
-/// Data samples only: the peer's exit unregisters its instances, which is recorded too.
+/// Replays a recording, and returns the payloads of the data samples that Cyclone receives.
 fn replay_to_cyclone(ty: &str, topic: &str, dir: &Path) -> Vec<String> {
-    let number = free_domain();
-    let subscriber = Peer::cyclone("sub", number, topic, ty, COUNT);
+    let domain = free_domain();
+    let subscriber = Peer::cyclone("sub", domain, topic, ty, COUNT);
     subscriber.event("ready", TIMEOUT);
-    let domain = number.to_string();
+    let domain = domain.to_string();
     cli(&["replay", text(dir), "--domain", &domain, "--rate", "10", "--wait", "20"]).succeeds();
     payloads(&subscriber, "received")
 }
@@ -53,7 +58,7 @@ fn padded(sample: &str) -> String {
     format!("{sample:0<width$}", width = sample.len().next_multiple_of(8))
 }
 
-/// Order within an instance is what DDS promises a reader.
+/// Groups samples by their key, since DDS promises an order only within an instance.
 fn by_instance(samples: &[String], key_of: impl Fn(&str) -> String) -> Vec<(String, Vec<String>)> {
     let mut instances = std::collections::BTreeMap::<String, Vec<String>>::new();
     for sample in samples {
@@ -63,11 +68,12 @@ fn by_instance(samples: &[String], key_of: impl Fn(&str) -> String) -> Vec<(Stri
 }
 
 fn valve_key(sample: &str) -> String {
-    // header, length 7, "line-0\0", padding, number
+    // The 16 bytes after the header: the length 7, "line-0\0", padding, and the number.
     sample[8..40].to_owned()
 }
 
-/// Returns the folder that holds `recording`.
+/// Records from Cyclone, replays to it, and compares the bytes at both steps. Returns the folder
+/// that holds `recording`.
 fn round_trip(
     ty: &str,
     topic: &str,
@@ -76,11 +82,14 @@ fn round_trip(
 ) -> tempfile::TempDir {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
+
     let sent = record_from_cyclone(ty, topic, &dir, types);
-    let kept: Vec<String> = recorded(&dir, topic).into_iter().take(COUNT).collect();
+    // The peer's exit unregisters its instances, which is recorded after the data.
+    let kept: Vec<String> = recorded_payloads(&dir, topic).into_iter().take(COUNT).collect();
     let wire: Vec<String> = sent.iter().map(|sample| padded(sample)).collect();
     assert_eq!(by_instance(&kept, &key), by_instance(&wire, &key), "recorded bytes differ");
     cli(&["verify", text(&dir)]).succeeds();
+
     let played = replay_to_cyclone(ty, topic, &dir);
     assert_eq!(by_instance(&played, &key), by_instance(&sent, &key), "replayed bytes differ");
     scratch
@@ -101,11 +110,14 @@ fn a_keyed_topic_of_a_known_type_is_replayed_byte_for_byte_and_has_its_fields_in
     let types = root().join("tests/interop/works.idl");
     let scratch = round_trip("Valve", "works/valve", Some(&types), valve_key);
     let dir = scratch.path().join("recording");
+
     let sql = "SELECT line, count(*) AS n, max(position) AS top FROM \"works/valve\" \
                WHERE position IS NOT NULL GROUP BY line ORDER BY line";
     let rows = query(&dir, sql);
+
     assert_eq!(rows.as_array().map(Vec::len), Some(3), "{rows}");
     assert_eq!(rows[0]["line"], "line-0");
+    // Every third sample is of this line, and sample `i` has the position `i / 4`.
     assert_eq!(rows[0]["n"], 67);
     assert_eq!(rows[0]["top"], 198.0 * 0.25);
 }
@@ -113,17 +125,18 @@ fn a_keyed_topic_of_a_known_type_is_replayed_byte_for_byte_and_has_its_fields_in
 #[test]
 fn topic_tools_see_a_foreign_topic() {
     let domain = free_domain();
-    let number = domain.to_string();
+    let domain_id = domain.to_string();
     let types = root().join("tests/interop/works.idl");
-    let echo = ["topic", "echo", "works/valve", "-n", "3", "--json", "--domain", &number];
+    let echo = ["topic", "echo", "works/valve", "-n", "3", "--json", "--domain", &domain_id];
     let echo = Child::spawn(tidewire(&echo).args(["--types", text(&types)]));
     let publisher = Peer::cyclone("pub", domain, "works/valve", "Valve", COUNT);
     publisher.event("matched", TIMEOUT);
+
     let first = echo.json_line();
     let data = &first["value"];
     assert!(data["line"].as_str().is_some_and(|line| line.starts_with("line-")), "{first}");
 
-    let listed = cli(&["topic", "list", "--json", "--domain", &number]).succeeds().out;
+    let listed = cli(&["topic", "list", "--json", "--domain", &domain_id]).succeeds().out;
     assert!(listed.contains("works/valve"), "{listed}");
     assert!(listed.contains("works::Valve"), "{listed}");
 }
@@ -133,25 +146,28 @@ fn our_types_reach_a_cyclone_reader_with_the_bytes_we_record() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
     let domain = free_domain();
-    let number = domain.to_string();
+    let domain_id = domain.to_string();
     let subscriber = Peer::cyclone("sub", domain, "vibration", "Vibration", COUNT);
     subscriber.event("ready", TIMEOUT);
     let mut recorder = record(domain, "vibration", &dir, None);
-    let pump = ["sim", "pump", "--domain", &number, "--point", "plant/pump1"];
+
+    let pump = ["sim", "pump", "--domain", &domain_id, "--point", "plant/pump1"];
     let mut pump = Child::spawn(&mut tidewire(&pump));
     let received = payloads(&subscriber, "received");
     pump.stop(libc::SIGINT);
     recorder.stop(libc::SIGINT);
+
     // Both sides joined a running writer, each at its own time: the runs must overlap exactly.
-    let kept = recorded(&dir, "vibration");
-    let start = kept.iter().position(|bytes| *bytes == received[0]);
-    let start = start.or_else(|| received.iter().position(|bytes| Some(bytes) == kept.first()));
+    let kept = recorded_payloads(&dir, "vibration");
+    assert_overlap_is_equal(&kept, &received);
+}
+
+/// Asserts that one run begins within the other, and that they agree from there until one ends.
+fn assert_overlap_is_equal(kept: &[String], received: &[String]) {
+    let (earlier, later) =
+        if kept.contains(&received[0]) { (kept, received) } else { (received, kept) };
+    let start = earlier.iter().position(|bytes| Some(bytes) == later.first());
     let start = start.expect("one side's first sample is among the other's");
-    if kept.get(start) == Some(&received[0]) {
-        let same = kept[start..].iter().zip(&received).filter(|(a, b)| a == b).count();
-        assert_eq!(same, received.len().min(kept.len() - start));
-    } else {
-        let same = received[start..].iter().zip(&kept).filter(|(a, b)| a == b).count();
-        assert_eq!(same, (received.len() - start).min(kept.len()));
-    }
+    let overlap = later.len().min(earlier.len() - start);
+    assert_eq!(earlier[start..start + overlap], later[..overlap]);
 }

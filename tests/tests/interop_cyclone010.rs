@@ -1,5 +1,8 @@
-//! Interoperability with Cyclone DDS 0.10 (0.10.2 in Debian 12), which knows XCDR1 and XCDR2, appendable and mutable
-//! types: its samples and ours, its topics in our tools, ROS 2 over it.
+//! Interoperability with Cyclone DDS 0.10 (0.10.2 in Debian 12), which knows XCDR1 and XCDR2,
+//! appendable and mutable types: its samples and ours, its topics in our tools, ROS 2 over it.
+//!
+//! The scenarios are in `tests/src/interop`, and the types in `tests/interop/works.idl`. A `Load`
+//! is a number of samples and, if they are large, their size in bytes.
 
 use tidewire_tests::interop::Vendor::Cyclone010;
 use tidewire_tests::interop::{self, Load};

@@ -1,5 +1,8 @@
-//! Interoperability with Fast DDS (2.9 in Debian 12): its samples and ours, its topics in our tools, ROS 2 over it.
-//! Fast DDS 2.9 knows XCDR1 alone, and no mutable types.
+//! Interoperability with Fast DDS (2.9 in Debian 12): its samples and ours, its topics in our
+//! tools, ROS 2 over it. Fast DDS 2.9 knows XCDR1 alone, and no mutable types.
+//!
+//! The scenarios are in `tests/src/interop`, and the types in `tests/interop/works.idl`. A `Load`
+//! is a number of samples and, if they are large, their size in bytes.
 
 use tidewire_tests::interop::Vendor::FastDds;
 use tidewire_tests::interop::{self, Load};
@@ -18,7 +21,7 @@ fn samples_without_key_go_both_ways() {
 
 #[test]
 fn large_samples_go_both_ways() {
-    // Fragments it loses are repaired 2 KB at a time by RustDDS, so from us just one.
+    // RustDDS repairs the fragments that Fast DDS loses 2 KB at a time, so we send only one sample.
     interop::both_ways_with(FastDds, "Frame", Load::large(4, 4 << 20), Load::large(1, 4 << 20));
 }
 

@@ -1,7 +1,11 @@
-//! The items that other crates can name, read from the sources: one line for each, under each path that leads to it.
+//! The items that other crates can name, read from the sources: one line for each, under each path
+//! that leads to it.
 //!
-//! Stable Rust has no tool for this. Items that macros generate are not seen. A type that has a deprecated alias keeps that name
-//! in signatures, so that renaming it changes no line.
+//! Stable Rust has no tool for this. Items that macros generate are not seen. A type that has a
+//! deprecated alias keeps that name in signatures, so that renaming it changes no line.
+//!
+//! A line is a path and a suffix, such as `a::Pump.bar: f64`, `a::Pump impl Clone` or
+//! `a::Pump::run(&self, u32) -> bool`. The item itself has the empty suffix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -23,21 +27,25 @@ pub fn is_supported(path: &str) -> bool {
     crate::architecture::SUPPORTED.contains(&name.replace('_', "-").as_str())
 }
 
+/// Lists the public items of `crates`, which maps folders below `root` to package names.
 pub fn of_crates(root: &Path, crates: BTreeMap<String, String>) -> BTreeSet<String> {
     let mut tree = Modules::default();
     for (folder, name) in crates {
-        if !UNUSED.iter().any(|it| folder.starts_with(it)) {
+        if !UNUSED.iter().any(|unused| folder.starts_with(unused)) {
             tree.add_crate(&name.replace('-', "_"), &root.join(folder).join("src"));
         }
     }
-    let (index, mut found) = (Index::of(&tree), BTreeSet::new());
+
+    let index = ApiIndex::of(&tree);
+    let mut found = BTreeSet::new();
     for path in tree.modules.keys().filter(|path| path.len() == 1) {
         index.list(path, &path[0], &mut found);
     }
     found
 }
 
-struct Index<'a> {
+/// What is known of each item, by the path at which it is defined.
+struct ApiIndex<'a> {
     tree: &'a Modules,
     /// What follows the path of an item in its lines.
     lines: BTreeMap<ItemPath, Vec<String>>,
@@ -47,102 +55,132 @@ struct Index<'a> {
     released: BTreeMap<ItemPath, String>,
 }
 
-impl<'a> Index<'a> {
+impl<'a> ApiIndex<'a> {
     fn of(tree: &'a Modules) -> Self {
-        let (lines, aliases, released) = Default::default();
-        let mut index = Self { tree, lines, aliases, released };
-        let items =
-            || tree.modules.iter().flat_map(|(path, it)| it.items.iter().map(move |it| (path, it)));
-        items().for_each(|(module, item)| index.add_aliases(module, item));
-        items().for_each(|(module, item)| index.add_lines(module, item.clone()));
+        let mut index = Self {
+            tree,
+            lines: BTreeMap::new(),
+            aliases: BTreeMap::new(),
+            released: BTreeMap::new(),
+        };
+        // All aliases come first, because signatures are spelled with released names.
+        for (path, module) in &tree.modules {
+            for item in &module.items {
+                index.add_aliases(path, item);
+            }
+        }
+        for (path, module) in &tree.modules {
+            for item in &module.items {
+                index.add_lines(path, item.clone());
+            }
+        }
         index
     }
 
     fn add_aliases(&mut self, module: &[String], item: &Item) {
         let mut imports = Module::default();
         match item {
-            Item::Use(it) => imports.import(&it.tree, &[], true),
-            Item::Type(it) => _ = imports.names.insert(it.ident.to_string(), (true, named(&it.ty))),
+            Item::Use(import) => imports.import(&import.tree, &[], true),
+            Item::Type(alias) => {
+                imports.names.insert(alias.ident.to_string(), (true, type_path(&alias.ty)));
+            }
             _ => return,
         }
+
         for (name, (_, written)) in imports.names {
-            let Some(target) = written.and_then(|it| self.tree.resolve(module, &it, MAX_HOPS))
+            let Some(target) =
+                written.and_then(|written| self.tree.resolve(module, &written, MAX_HOPS))
             else {
                 continue;
             };
             if matches!(item, Item::Type(_)) {
                 self.aliases.insert(child(module, &name), target.clone());
             }
-            if header(item).0.iter().any(|it| it.path().is_ident("deprecated")) {
+            let (attributes, _) = header(item);
+            if attributes.iter().any(|attribute| attribute.path().is_ident("deprecated")) {
                 self.released.insert(target, name);
             }
         }
     }
 
+    /// The path under which an item is listed: that of its type for an `impl`, and `None` if it is
+    /// private.
+    fn owner_path(&self, module: &[String], item: &Item) -> Option<ItemPath> {
+        if let Item::Impl(block) = item {
+            return self.tree.resolve(module, &type_path(&block.self_ty)?, MAX_HOPS);
+        }
+        let (_, declaration) = header(item);
+        let (visibility, name) = declaration?;
+        is_public(visibility).then(|| child(module, name))
+    }
+
     fn add_lines(&mut self, module: &[String], mut item: Item) {
-        let path = match (&item, header(&item).1) {
-            (Item::Impl(it), _) => {
-                named(&it.self_ty).and_then(|it| self.tree.resolve(module, &it, MAX_HOPS))
-            }
-            (_, name) => name.filter(|it| is_public(it.0)).map(|it| child(module, it.1)),
-        };
-        let Some(path) = path else { return };
+        let Some(path) = self.owner_path(module, &item) else { return };
         ReleasedNames { index: self, module }.visit_item_mut(&mut item);
+
         let lines = match &item {
-            Item::Impl(it) => of_impl(it),
-            Item::Fn(it) => vec![signature(&it.sig)],
-            Item::Const(it) => vec![format!(": {}", shown(&it.ty))],
-            Item::Static(it) => vec![format!(": {}", shown(&it.ty))],
-            Item::Struct(it) => {
-                let fields = fields(&it.fields, "", |field| is_public(&field.vis));
-                [of_type(&it.attrs), fields].concat()
+            Item::Impl(block) => impl_lines(block),
+            Item::Fn(function) => vec![signature(&function.sig)],
+            Item::Const(constant) => vec![format!(": {}", short_type(&constant.ty))],
+            Item::Static(variable) => vec![format!(": {}", short_type(&variable.ty))],
+            Item::Struct(definition) => {
+                let fields = field_lines(&definition.fields, "", |field| is_public(&field.vis));
+                [derive_lines(&definition.attrs), fields].concat()
             }
-            Item::Enum(it) => {
-                let variants = it.variants.iter().flat_map(|variant| {
+            Item::Enum(definition) => {
+                let variants = definition.variants.iter().flat_map(|variant| {
                     let name = format!("::{}", variant.ident);
-                    fields(&variant.fields, &name, |_| true).into_iter().chain([name])
+                    field_lines(&variant.fields, &name, |_| true).into_iter().chain([name])
                 });
-                variants.chain(of_type(&it.attrs)).collect()
+                variants.chain(derive_lines(&definition.attrs)).collect()
             }
-            Item::Trait(it) => of_trait(it),
+            Item::Trait(definition) => trait_lines(definition),
             _ => vec![String::new()],
         };
         self.lines.entry(path).or_default().extend(lines);
     }
 
-    fn list(&self, path: &[String], shown: &str, found: &mut BTreeSet<String>) {
+    /// Adds the lines of all that the module at `path` exports. Other crates call that module
+    /// `prefix`.
+    fn list(&self, path: &[String], prefix: &str, found: &mut BTreeSet<String>) {
         let module = &self.tree.modules[path];
         for (name, _) in module.names.iter().filter(|(_, (is_public, _))| *is_public) {
-            let seen_as = format!("{shown}::{name}");
+            let seen_as = format!("{prefix}::{name}");
             found.insert(seen_as.clone());
             let Some(item) = self.tree.find(path, name, MAX_HOPS) else { continue };
             let lines = [Some(&item), self.aliases.get(&item)].into_iter().flatten();
-            let lines: Vec<&String> = lines.filter_map(|it| self.lines.get(it)).flatten().collect();
+            let lines: Vec<&String> =
+                lines.filter_map(|path| self.lines.get(path)).flatten().collect();
+
             // A supported crate's types and modules are listed there.
             let is_function = lines.first().is_some_and(|line| line.starts_with('('));
-            if shown.split(':').next() != Some(&item[0]) && is_supported(&item[0]) && !is_function {
+            let home_crate = &item[0];
+            let is_from_another_crate = prefix.split(':').next() != Some(home_crate);
+            if is_from_another_crate && is_supported(home_crate) && !is_function {
                 continue;
             }
+
             found.extend(lines.iter().map(|line| format!("{seen_as}{line}")));
             if lines.is_empty() && self.tree.modules.contains_key(&item) {
                 self.list(&item, &seen_as, found);
             }
         }
+
         for (_, glob) in module.globs.iter().filter(|(is_public, _)| *is_public) {
-            match self
-                .tree
-                .resolve(path, glob, MAX_HOPS)
-                .filter(|it| self.tree.modules.contains_key(it))
-            {
-                Some(other) => self.list(&other, shown, found),
-                None => _ = found.insert(format!("{shown}::* of {}", glob.join("::"))),
+            let source = self.tree.resolve(path, glob, MAX_HOPS);
+            match source.filter(|source| self.tree.modules.contains_key(source)) {
+                Some(other) => self.list(&other, prefix, found),
+                None => {
+                    found.insert(format!("{prefix}::* of {}", glob.join("::")));
+                }
             }
         }
     }
 }
 
+/// Replaces the name of each renamed type in an item by its released name.
 struct ReleasedNames<'a> {
-    index: &'a Index<'a>,
+    index: &'a ApiIndex<'a>,
     module: &'a [String],
 }
 
@@ -151,7 +189,7 @@ impl VisitMut for ReleasedNames<'_> {
 
     fn visit_path_mut(&mut self, path: &mut syn::Path) {
         let item = self.index.tree.resolve(self.module, &segments(path), MAX_HOPS);
-        if let Some(name) = item.and_then(|it| self.index.released.get(&it)) {
+        if let Some(name) = item.and_then(|item| self.index.released.get(&item)) {
             let last = &mut path.segments.last_mut().unwrap().ident;
             *last = syn::Ident::new(name, last.span());
         }
@@ -159,13 +197,13 @@ impl VisitMut for ReleasedNames<'_> {
     }
 }
 
-fn named(ty: &Type) -> Option<ItemPath> {
+fn type_path(ty: &Type) -> Option<ItemPath> {
     let Type::Path(ty) = ty else { return None };
     Some(segments(&ty.path))
 }
 
 /// A type without the modules of its parts, which may move.
-fn shown(ty: &Type) -> String {
+fn short_type(ty: &Type) -> String {
     struct Shorten;
     impl VisitMut for Shorten {
         fn visit_type_path_mut(&mut self, ty: &mut syn::TypePath) {
@@ -176,11 +214,13 @@ fn shown(ty: &Type) -> String {
             syn::visit_mut::visit_type_path_mut(self, ty);
         }
     }
+
     let mut ty = ty.clone();
     Shorten.visit_type_mut(&mut ty);
     compact(&ty)
 }
 
+/// Prints tokens without the spaces that `quote` puts around punctuation.
 fn compact(tokens: &impl ToTokens) -> String {
     let tight = [(" <", "<"), ("< ", "<"), (" >", ">"), ("& ", "&"), (" ,", ","), (" :: ", "::")];
     tight
@@ -190,51 +230,54 @@ fn compact(tokens: &impl ToTokens) -> String {
 
 fn signature(signature: &Signature) -> String {
     let inputs = signature.inputs.iter().map(|input| match input {
-        syn::FnArg::Receiver(it) => shown(&it.ty).replace("Self", "self"),
-        syn::FnArg::Typed(it) => shown(&it.ty),
+        syn::FnArg::Receiver(receiver) => short_type(&receiver.ty).replace("Self", "self"),
+        syn::FnArg::Typed(argument) => short_type(&argument.ty),
     });
     let output = match &signature.output {
         syn::ReturnType::Default => String::new(),
-        syn::ReturnType::Type(_, ty) => format!(" -> {}", shown(ty)),
+        syn::ReturnType::Type(_, ty) => format!(" -> {}", short_type(ty)),
     };
     let is_async = if signature.asyncness.is_some() { " async" } else { "" };
     format!("({}){is_async}{output}", inputs.collect::<Vec<_>>().join(", "))
 }
 
-fn fields(fields: &Fields, of: &str, is_seen: fn(&syn::Field) -> bool) -> Vec<String> {
+fn field_lines(fields: &Fields, owner: &str, is_seen: fn(&syn::Field) -> bool) -> Vec<String> {
     let seen = fields.iter().enumerate().filter(|(_, field)| is_seen(field));
     let name = |i: usize, field: &syn::Field| {
         field.ident.as_ref().map_or(i.to_string(), ToString::to_string)
     };
-    seen.map(|(i, field)| format!("{of}.{}: {}", name(i, field), shown(&field.ty))).collect()
+    seen.map(|(i, field)| format!("{owner}.{}: {}", name(i, field), short_type(&field.ty)))
+        .collect()
 }
 
-fn of_type(attributes: &[Attribute]) -> Vec<String> {
+fn derive_lines(attributes: &[Attribute]) -> Vec<String> {
     let derived = arguments(attributes, "derive").into_iter().map(|name| format!(" impl {name}"));
     derived.chain([String::new()]).collect()
 }
 
-fn of_impl(block: &syn::ItemImpl) -> Vec<String> {
+fn impl_lines(block: &syn::ItemImpl) -> Vec<String> {
     if let Some((_, path, _)) = &block.trait_ {
         return vec![format!(" impl {}", compact(path.segments.last().unwrap()))];
     }
     let line = |item: &ImplItem| match item {
-        ImplItem::Fn(it) if is_public(&it.vis) && !has(&it.attrs, "cfg", "test") => {
-            Some(format!("::{}{}", it.sig.ident, signature(&it.sig)))
+        ImplItem::Fn(method) if is_public(&method.vis) && !has(&method.attrs, "cfg", "test") => {
+            Some(format!("::{}{}", method.sig.ident, signature(&method.sig)))
         }
-        ImplItem::Const(it) if is_public(&it.vis) => {
-            Some(format!("::{}: {}", it.ident, shown(&it.ty)))
+        ImplItem::Const(constant) if is_public(&constant.vis) => {
+            Some(format!("::{}: {}", constant.ident, short_type(&constant.ty)))
         }
         _ => None,
     };
     block.items.iter().filter_map(line).collect()
 }
 
-fn of_trait(definition: &syn::ItemTrait) -> Vec<String> {
+fn trait_lines(definition: &syn::ItemTrait) -> Vec<String> {
     let line = |item: &TraitItem| match item {
-        TraitItem::Fn(it) => Some(format!("::{}{}", it.sig.ident, signature(&it.sig))),
-        TraitItem::Const(it) => Some(format!("::{}: {}", it.ident, shown(&it.ty))),
-        TraitItem::Type(it) => Some(format!("::{}", it.ident)),
+        TraitItem::Fn(method) => Some(format!("::{}{}", method.sig.ident, signature(&method.sig))),
+        TraitItem::Const(constant) => {
+            Some(format!("::{}: {}", constant.ident, short_type(&constant.ty)))
+        }
+        TraitItem::Type(associated) => Some(format!("::{}", associated.ident)),
         _ => None,
     };
     definition.items.iter().filter_map(line).chain([String::new()]).collect()
@@ -259,6 +302,7 @@ fn items_are_listed_by_the_paths_that_lead_to_them() {
         mod other { use crate::Pump; impl Pump { pub fn run(&self, rpm: u32) -> bool { true } fn hidden() {} } }
         pub use inner::{Pump, kinds::*};
         pub type Old = Pump;";
+
     let pump = ["", " impl Clone", ".bar: f64", "::run(&self, u32) -> bool"];
     let mut expected =
         BTreeSet::from(["a::Kind", "a::Kind::Big", "a::Kind::Big.0: u8"].map(String::from));
@@ -271,6 +315,7 @@ fn items_are_listed_by_the_paths_that_lead_to_them() {
 fn a_renamed_type_keeps_its_lines_only_through_an_alias() {
     let before = of_source("pub struct Old; pub fn make() -> Option<Old> { None }");
     let renamed = "pub struct New; pub fn make() -> Option<New> { None }";
+
     assert!(!before.is_subset(&of_source(renamed)));
     for alias in ["pub type Old = New;", "pub use New as Old;"] {
         assert!(
