@@ -1,54 +1,69 @@
 //! `tidewire model`, and training that starts from the model of a similar machine.
+//!
+//! The fixture is two recordings of an oven, of which one runs five degrees warmer.
 
 use std::path::Path;
 
+use serde_json::Value;
 use tidewire_tests::{Recording, cli, root, text};
 use tidewire_types::sensor::Temperature;
 
-/// Records a slightly oscillating temperature with an offset of `plus`.
-fn record(dir: &Path, plus: f64) {
+const SAMPLE_COUNT: u64 = 4000;
+const SAMPLE_PERIOD_NS: i64 = 100_000_000;
+
+/// Records a temperature that oscillates slightly around 60 °C plus `offset`.
+fn record_oven(dir: &Path, offset: f64) {
     let store = Recording::open(dir);
-    let value = |at: u64| Temperature {
+    let sample = |index: u64| Temperature {
         point: "oven".into(),
-        celsius: 60.0 + plus + (at as f64 / 5.0).sin() + (at % 7) as f64 / 10.0,
+        celsius: 60.0 + offset + (index as f64 / 5.0).sin() + (index % 7) as f64 / 10.0,
     };
-    Recording::append(&store, "temperature", 4000, 100_000_000, value);
+    Recording::append(&store, "temperature", SAMPLE_COUNT, SAMPLE_PERIOD_NS, sample);
     store.close().unwrap();
+}
+
+/// Trains the model `id` on a recording, saves it as `model`, and returns what the command printed.
+fn train(recording: &Path, id: &str, model: &Path, options: &[&str]) -> String {
+    let args = ["train", "-d", text(recording), "--topic", "temperature", "--id", id];
+    cli(&[&args[..], &["--epochs", "2", "-o", text(model)], options].concat()).succeeds().out
+}
+
+fn model_id(model: &Path) -> Value {
+    cli(&["model", "show", text(model), "--json"]).succeeds().json()[0]["model"]["id"].clone()
 }
 
 #[test]
 fn a_model_is_swapped_and_rolled_back() {
     let dir = tempfile::tempdir().unwrap();
-    let (one, other) = (dir.path().join("one"), dir.path().join("other"));
-    record(&one, 0.0);
-    record(&other, 5.0);
-    let model = |name: &str| dir.path().join(name);
-    let (old, new) = (model("old.twm"), model("new.twm"));
-    let train = |run: &Path, id: &str, file: &Path, more: &[&str]| {
-        let args = ["train", "-d", text(run), "--topic", "temperature", "--id", id];
-        cli(&[&args[..], &["--epochs", "2", "-o", text(file)], more].concat()).succeeds().out
-    };
-    train(&one, "first", &old, &[]);
-    let output = train(&other, "second", &new, &["--from", text(&old)]);
+    let oven = dir.path().join("one");
+    let warmer_oven = dir.path().join("other");
+    let deployed = dir.path().join("old.twm");
+    let candidate = dir.path().join("new.twm");
+    record_oven(&oven, 0.0);
+    record_oven(&warmer_oven, 5.0);
+
+    train(&oven, "first", &deployed, &[]);
+    let output = train(&warmer_oven, "second", &candidate, &["--from", text(&deployed)]);
     assert!(output.contains("on held-out rows"), "{output}");
 
-    let shown = cli(&["model", "show", text(&old), text(&new), "--json"]).succeeds().json();
-    assert_eq!(
-        (&shown[0]["model"]["id"], &shown[1]["model"]["id"]),
-        (&"first".into(), &"second".into())
-    );
-    assert!(cli(&["model", "show", text(&old)]).succeeds().out.contains("celsius"));
-    let id = || {
-        cli(&["model", "show", text(&old), "--json"]).succeeds().json()[0]["model"]["id"].clone()
-    };
-    cli(&["model", "back", text(&old)]).fails_with(1, &["has no previous model"]);
-    cli(&["model", "swap", text(&old), text(&new)]).succeeds();
-    assert_eq!(id(), "second");
-    cli(&["model", "back", text(&old)]).succeeds();
-    assert_eq!(id(), "first");
-    cli(&["model", "back", text(&old)]).succeeds();
-    assert_eq!(id(), "second");
+    let shown =
+        cli(&["model", "show", text(&deployed), text(&candidate), "--json"]).succeeds().json();
+    assert_eq!(shown[0]["model"]["id"], "first");
+    assert_eq!(shown[1]["model"]["id"], "second");
+    assert!(cli(&["model", "show", text(&deployed)]).succeeds().out.contains("celsius"));
+
+    cli(&["model", "back", text(&deployed)]).fails_with(1, &["has no previous model"]);
+    cli(&["model", "swap", text(&deployed), text(&candidate)]).succeeds();
+    assert_eq!(model_id(&deployed), "second");
+
+    // A second rollback undoes the first one.
+    cli(&["model", "back", text(&deployed)]).succeeds();
+    assert_eq!(model_id(&deployed), "first");
+    cli(&["model", "back", text(&deployed)]).succeeds();
+    assert_eq!(model_id(&deployed), "second");
+
+    // A model of other data is refused, and changes nothing.
     let quotes = root().join("launch/models/quotes.twm");
-    cli(&["model", "swap", text(&old), text(&quotes)]).fails_with(1, &["cannot replace"]);
-    assert_eq!(id(), "second");
+    cli(&["model", "swap", text(&deployed), text(&quotes)]).fails_with(1, &["cannot replace"]);
+    assert_eq!(model_id(&deployed), "second");
 }

@@ -1,4 +1,8 @@
-//! `tidewire query` and `tidewire sql` among the tools of a shell: line ends, pipes, terminals, Ctrl-C, and no files left behind.
+//! `tidewire query` and `tidewire sql` among the tools of a shell: line ends, pipes, terminals,
+//! Ctrl-C, and no files left behind.
+//!
+//! Most tests use a recording of one topic whose name is not ASCII. `terminal.py` provides the
+//! terminal.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -7,11 +11,17 @@ use serde_json::{Value, json};
 use tidewire_tests::{Child, CommandOutput, Peer, Recording, Server, TIMEOUT, binary, text, until};
 use tidewire_types::sensor::Temperature;
 
-/// Spills to disk while it sorts, and has a long result.
-const LARGE: &str =
+// What a terminal sends for each key.
+const CTRL_C: &str = "\u{3}";
+const CTRL_D: &str = "\u{4}";
+const UP: &str = "\u{1b}[A";
+
+/// This query spills to disk while it sorts, and has a long result.
+const LARGE_SORT: &str =
     "SELECT a.value, repeat('x', 200) FROM generate_series(1, 3000000) a ORDER BY 1 DESC";
 
-fn recording(dir: &Path) {
+/// Records 2,000 temperatures, a millisecond apart, on the topic `Kühlraum`.
+fn record_cold_room(dir: &Path) {
     let store = Recording::open(dir);
     Recording::append(&store, "Kühlraum", 2_000, 1_000_000, |i| Temperature {
         point: "Halle 3/Süd".into(),
@@ -20,47 +30,55 @@ fn recording(dir: &Path) {
     store.close().unwrap();
 }
 
-fn entries(dir: &Path) -> usize {
+fn count_entries(dir: &Path) -> usize {
     std::fs::read_dir(dir).unwrap().count()
 }
 
 #[test]
 fn a_result_compares_equal_in_a_shell() {
     let scratch = tempfile::tempdir().unwrap();
-    recording(scratch.path());
+    record_cold_room(scratch.path());
     let script = r#"n=$("$0" query -d "$1" 'SELECT count(*) FROM "Kühlraum"' --format csv | tail -n 1)
         [ "$n" = 2000 ] || { echo "$n" | od -c; exit 1; }
         "$0" query -d "$1" 'SELECT * FROM "Kühlraum"' --format csv | head -n 1"#;
+
     let mut shell = Command::new("sh");
     let output =
         CommandOutput::of(shell.args(["-c", script]).arg(binary()).arg(scratch.path())).succeeds();
+
     assert_eq!(output.out, "time,point,celsius\n");
     assert_eq!(output.err, "");
+}
+
+/// Whether a query has spilled into `temp_dir`. Its files lie two folders below that.
+fn has_spill_files(temp_dir: &Path) -> bool {
+    let outer = std::fs::read_dir(temp_dir).unwrap().flatten().map(|entry| entry.path());
+    let inner = outer.flat_map(|dir| std::fs::read_dir(dir).into_iter().flatten().flatten());
+    inner.map(|entry| entry.path()).any(|dir| dir.is_dir() && count_entries(&dir) > 0)
 }
 
 #[test]
 fn a_cancelled_query_leaves_no_spill_files() {
     let scratch = tempfile::tempdir().unwrap();
-    let (dir, files) = (scratch.path().join("run"), scratch.path().join("tmp"));
-    recording(&dir);
-    std::fs::create_dir(&files).unwrap();
+    let dir = scratch.path().join("run");
+    let temp_dir = scratch.path().join("tmp");
+    record_cold_room(&dir);
+    std::fs::create_dir(&temp_dir).unwrap();
     let sort = || {
         let mut command = Command::new(binary());
         let memory = ["--memory", "64MiB", "--format", "csv"];
-        command.args(["query", "-d", text(&dir), LARGE]).args(memory).env("TMPDIR", &files);
+        command.args(["query", "-d", text(&dir), LARGE_SORT]).args(memory).env("TMPDIR", &temp_dir);
         command
     };
+
     for signal in [libc::SIGINT, libc::SIGTERM] {
         let mut query = Child::spawn(&mut sort());
-        until("the sort spills", || {
-            let own = std::fs::read_dir(&files).unwrap().flatten().map(|entry| entry.path());
-            let inner = own.flat_map(|dir| std::fs::read_dir(dir).into_iter().flatten().flatten());
-            inner.map(|entry| entry.path()).any(|dir| dir.is_dir() && entries(&dir) > 0)
-        });
+        until("the sort spills", || has_spill_files(&temp_dir));
         query.signal(signal);
         assert_eq!(query.wait(TIMEOUT).code(), Some(128 + signal));
-        assert_eq!(entries(&files), 0);
+        assert_eq!(count_entries(&temp_dir), 0);
     }
+
     // A query whose standard output is closed exits quietly.
     let mut query = sort().stdout(Stdio::piped()).spawn().unwrap();
     let mut out = std::io::BufReader::new(query.stdout.take().unwrap());
@@ -68,14 +86,16 @@ fn a_cancelled_query_leaves_no_spill_files() {
     std::io::BufRead::read_line(&mut out, &mut line).unwrap();
     drop(out);
     assert!(query.wait().unwrap().success());
-    assert_eq!(entries(&files), 0);
+    assert_eq!(count_entries(&temp_dir), 0);
 }
 
 /// A query that runs until it is cancelled.
-const ENDLESS: &str = "SELECT count(a.value * b.value) FROM generate_series(1, 10000000) a, generate_series(1, 10000000) b;\n";
+const ENDLESS_QUERY: &str = "SELECT count(a.value * b.value) \
+                       FROM generate_series(1, 10000000) a, generate_series(1, 10000000) b;\n";
 
-/// Runs `tidewire sql` in a terminal. Each step waits for one string and types another.
-fn typed(dir: &Path, home: &Path, steps: &Value) -> String {
+/// Runs `tidewire sql` in a terminal. Each step waits for one string and types another. Keys in a
+/// list are repeated until the next step's string appears.
+fn type_into_shell(dir: &Path, home: &Path, steps: &Value) -> String {
     let mut terminal = Peer::python("terminal.py");
     terminal.arg(steps.to_string()).arg(binary()).args(["sql", "-d", text(dir)]);
     CommandOutput::of(terminal.env("XDG_STATE_HOME", home).env("TERM", "xterm")).succeeds().out
@@ -84,40 +104,45 @@ fn typed(dir: &Path, home: &Path, steps: &Value) -> String {
 #[test]
 fn at_a_terminal_statements_are_typed_stopped_completed_and_remembered() {
     let scratch = tempfile::tempdir().unwrap();
-    let (dir, home) = (scratch.path().join("run"), scratch.path().join("home"));
-    recording(&dir);
+    let dir = scratch.path().join("run");
+    let home = scratch.path().join("home");
+    record_cold_room(&dir);
+
     let steps = json!([
+        // A statement of two lines, and an invalid one.
         ["run=> ", "SELECT 40 +\n"],
         ["run-> ", "2 AS answer;\n"],
         ["(1 row)", ""],
         ["run=> ", "SELEC 1;\n"],
         ["error: ", ""],
-        ["run=> ", ENDLESS],
-        ["generate_series(1, 10000000) b;", ["\u{3}"]],
+        // Ctrl-C stops the query, and not the shell.
+        ["run=> ", ENDLESS_QUERY],
+        ["generate_series(1, 10000000) b;", [CTRL_C]],
         ["stopped", ""],
+        // Tab completes tables and columns.
         ["run=> ", "\\d Küh\t\n"],
         ["celsius", ""],
         ["run=> ", "SELECT time, cel\t FROM Küh\t LIMIT 50;\n"],
         ["(50 rows)", ""],
+        // A chart of that result, the expanded display, and a repeated query.
         ["run=> ", "\\chart\n"],
         ["00:00:00.049", ""],
         ["run=> ", "\\x\n"],
         ["is on", ""],
         ["run=> ", "SELECT 6 * 7 AS answer \\watch 0.1\n"],
-        ["answer │ 42", ["\u{3}"]],
+        ["answer │ 42", [CTRL_C]],
+        // Another language.
         ["run=> ", "\\influxql\n"],
         ["influxql=> ", "SELECT count(celsius) FROM \"Kühlraum\";\n"],
         ["count │ 2000", ""],
         ["influxql=> ", "\\q\n"],
     ]);
-    typed(&dir, &home, &steps);
-    // The next session knows what was typed in this one: the last but one is InfluxQL.
-    let steps = json!([
-        ["run=> ", "\u{1b}[A\u{1b}[A\u{1b}[A\u{1b}[A\n"],
-        ["42", ["\u{3}"]],
-        ["run=> ", "\u{4}"]
-    ]);
-    typed(&dir, &home, &steps);
+    type_into_shell(&dir, &home, &steps);
+
+    // The next session has this one's history, in which the repeated query is four entries back.
+    let recall = format!("{}\n", UP.repeat(4));
+    let steps = json!([["run=> ", recall], ["42", [CTRL_C]], ["run=> ", CTRL_D]]);
+    type_into_shell(&dir, &home, &steps);
 }
 
 #[test]
@@ -125,29 +150,31 @@ fn on_a_pipe_statements_come_without_a_prompt_from_a_folder_or_a_server() {
     let scratch = tempfile::tempdir().unwrap();
     let server = Server::serve(scratch.path());
     server.write_lines("pump,site=oslo flow=1.5 1000000000");
-    let cli = |source: [&str; 2], statements: &str| {
+    let pipe_to_sql = |source: [&str; 2], statements: &str| {
         let script = r#"printf '%s' "$1" | "$0" sql --format csv "$2" "$3""#;
         let mut shell = Command::new("sh");
         CommandOutput::of(shell.args(["-c", script]).arg(binary()).arg(statements).args(source))
     };
     let url = format!("http://{}", server.http);
-    let some = "SELECT flow FROM pump; -- and\nSELECT site\nFROM pump";
+    let valid_statements = "SELECT flow FROM pump; -- and\nSELECT site\nFROM pump";
+
     for source in [["-d", text(scratch.path())], ["--server", &url]] {
-        let output = cli(source, some).succeeds();
+        let output = pipe_to_sql(source, valid_statements).succeeds();
         assert_eq!((&*output.out, &*output.err), ("flow\n1.5\nsite\noslo\n", ""));
+
         // An invalid statement does not affect the others.
-        let output = cli(source, "SELECT flo FROM pump;\n\\nothing\nSELECT 1 AS one;").fails(1);
+        let output =
+            pipe_to_sql(source, "SELECT flo FROM pump;\n\\nothing\nSELECT 1 AS one;").fails(1);
         assert_eq!(output.out, "one\n1\n");
         output.stderr_contains(&["no column \"flo\"", "\\nothing"]);
     }
+
+    // Each format is the same from a server as from its folder.
     for format in ["table", "csv", "json"] {
         let run = |source: [&str; 2]| {
             let mut query = Command::new(binary());
-            CommandOutput::of(
-                query.args(["query", "--format", format, "SELECT * FROM pump"]).args(source),
-            )
-            .succeeds()
-            .out
+            query.args(["query", "--format", format, "SELECT * FROM pump"]).args(source);
+            CommandOutput::of(&mut query).succeeds().out
         };
         assert_eq!(run(["--server", &url]), run(["-d", text(scratch.path())]), "{format}");
     }

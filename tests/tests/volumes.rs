@@ -1,4 +1,7 @@
 //! Volumes: shards of old rows that only some recorders of a cluster store, and all can query.
+//!
+//! The fixture is a [`Cluster`] of four recorders with rows of 2020 in the table `load`. The
+//! recorders that store a volume are its replicas, which the JSON calls `keepers`.
 
 use std::fmt::Write;
 use std::mem::MaybeUninit;
@@ -8,13 +11,26 @@ use rustix::fs::inotify;
 use serde_json::Value;
 use tidewire_tests::{Node, Server, cli, text, until};
 
-/// Rows of each part, one a second.
-const ROWS: u64 = 60_000;
+/// The rows of one write. They are a second apart.
+const BATCH_ROWS: u64 = 60_000;
 
-/// A value that does not compress well.
+const RECORDERS: usize = 4;
+
+/// Returns the column `value` of a row: a hash of its number, which does not compress well.
 fn value(row: u64) -> u64 {
     let mixed = (row + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (mixed ^ (mixed >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 44
+}
+
+/// Returns the column `other` of a row.
+fn other_value(row: u64) -> u64 {
+    value(row + 7)
+}
+
+/// Returns the Raft addresses of the recorders that store a volume.
+fn replicas(placement: &Value) -> Vec<String> {
+    let replicas = placement["keepers"].as_array().unwrap().iter();
+    replicas.map(|address| address.as_str().unwrap().to_owned()).collect()
 }
 
 struct Cluster<'a> {
@@ -29,23 +45,25 @@ impl Cluster<'_> {
         let dirs = ["n0", "n1", "n2", "n3"].map(|name| dir.join(name));
         let nodes = tidewire_tests::cluster(None, &dirs, &["--keep-log", keep_log]);
         until("the cluster accepts writes", || nodes[3].endpoint().write("first", "other value=1"));
-        let addresses = nodes.iter().map(|node| node.options[3].clone()).collect();
+        let addresses = nodes.iter().map(|node| node.option("--cluster").to_owned()).collect();
         Self { nodes, addresses }
     }
 
-    fn cli(&self, at: usize, args: &[&str]) -> tidewire_tests::CommandOutput {
-        let url = format!("http://{}", self.nodes[at].http);
+    /// Runs `tidewire cluster` against the recorder with this index.
+    fn cli(&self, recorder: usize, args: &[&str]) -> tidewire_tests::CommandOutput {
+        let url = format!("http://{}", self.nodes[recorder].http);
         cli(&[&["cluster"], args, &["--server", &url]].concat())
     }
 
     /// Writes rows of 2020 to the first recorder.
     fn write_old(&self, rows: Range<u64>) {
         let rows: Vec<u64> = rows.collect();
-        for rows in rows.chunks(ROWS as usize) {
+        for rows in rows.chunks(BATCH_ROWS as usize) {
             let mut lines = String::new();
             for row in rows {
                 let time = 1_600_000_000 + row;
-                let (one, other) = (value(*row), value(row + 7));
+                let one = value(*row);
+                let other = other_value(*row);
                 writeln!(lines, "load,host=h{} value={one}i,other={other}i {time}", row % 3)
                     .unwrap();
             }
@@ -56,41 +74,48 @@ impl Cluster<'_> {
         }
     }
 
-    fn volumes(&self, at: usize) -> Vec<Value> {
-        let output = self.cli(at, &["volumes", "--json"]).succeeds().json();
+    fn volumes(&self, recorder: usize) -> Vec<Value> {
+        let output = self.cli(recorder, &["volumes", "--json"]).succeeds().json();
         output["volumes"].as_array().unwrap().clone()
     }
 
-    /// Waits until rebalancing has ended, and each volume has `copies` replicas.
-    fn settle(&self, at: usize, copies: usize) -> Vec<Value> {
+    /// Waits until rebalancing has ended and each volume has `copies` replicas, as seen by
+    /// `recorder`. Returns the volumes.
+    fn await_balance(&self, recorder: usize, copies: usize) -> Vec<Value> {
         let mut volumes = Vec::new();
         // Files are written ten seconds after the last row.
-        until("a volume is created", || !self.volumes(at).is_empty());
+        until("a volume is created", || !self.volumes(recorder).is_empty());
         until("rebalancing ends", || {
-            volumes = self.volumes(at);
-            let status = self.cli(at, &["status", "--json"]).json();
+            volumes = self.volumes(recorder);
+            let status = self.cli(recorder, &["status", "--json"]).json();
             let recorders = status["recorders"].as_array().unwrap();
-            let kept = |placement: &Value| placement["keepers"].as_array().unwrap().len() == copies;
+            let has_all_copies =
+                |placement: &Value| placement["keepers"].as_array().unwrap().len() == copies;
             !volumes.is_empty()
-                && volumes.iter().all(kept)
-                && recorders.iter().all(|it| it["moving"] == 0)
+                && volumes.iter().all(has_all_copies)
+                && recorders.iter().all(|member| member["moving"] == 0)
         });
         volumes
     }
 
     /// Checks that each running recorder returns all rows, in SQL and InfluxQL.
-    fn check(&self, rows: &[u64], what: &str) {
-        let (count, sum) = (rows.len() as u64, rows.iter().map(|row| value(*row)).sum::<u64>());
+    fn assert_all_return(&self, rows: &[u64], what: &str) {
+        let count = rows.len() as u64;
+        let sum = rows.iter().map(|row| value(*row)).sum::<u64>();
         for node in self.nodes.iter().filter(|node| node.server.is_some()) {
             let sql = "SELECT count(*) AS n, sum(value) AS s FROM load";
             let (status, body) = Server::get_csv(&node.http, sql).unwrap();
             assert_eq!((status, &*body), (200, &*format!("n,s\n{count},{sum}\n")), "{what}");
             let response = node.influxql("SELECT count(value), sum(value) FROM load");
             let values = &response[0]["values"][0];
-            assert_eq!((&values[1], &values[2]), (&count.into(), &sum.into()), "{what}");
+            assert_eq!(values[1], count, "{what}");
+            assert_eq!(values[2], sum, "{what}");
         }
     }
 }
+
+/// The first test keeps this many replicas of each volume.
+const COPIES: usize = 2;
 
 #[test]
 fn old_rows_are_stored_on_some_recorders_and_queried_on_all() {
@@ -98,134 +123,169 @@ fn old_rows_are_stored_on_some_recorders_and_queried_on_all() {
     let mut cluster = Cluster::start(dir.path(), "1MB");
     cluster.cli(0, &["copies", "0"]).fails(2);
     cluster.cli(0, &["copies", "2", "--after", "1s"]).succeeds();
-    cluster.write_old(0..3 * ROWS);
-    let mut rows: Vec<u64> = (0..3 * ROWS).collect();
-    let volumes = cluster.settle(0, 2);
+
+    cluster.write_old(0..3 * BATCH_ROWS);
+    let mut rows: Vec<u64> = (0..3 * BATCH_ROWS).collect();
+    let volumes = cluster.await_balance(0, COPIES);
     println!("{volumes:#?}");
-    cluster.check(&rows, "shared");
+    cluster.assert_all_return(&rows, "shared");
     let table = cluster.cli(1, &["volumes"]).succeeds().out;
     assert!(table.contains("REPLICAS") && table.contains("2020-09-13"), "{table}");
 
-    // A delete also applies on recorders that had fetched the rows from others.
+    delete_some_rows(&cluster, &mut rows);
+    kill_each_recorder_in_turn(&mut cluster, &rows);
+    move_a_volume(&cluster, &rows);
+    remove_last_recorder(&mut cluster, &rows);
+
+    // A query on the removed recorder's directory alone reports what is missing.
+    let alone = cli(&["query", "-d", text(&cluster.nodes[3].dir), "SELECT count(*) FROM load"]);
+    alone.fails_with(1, &["on other recorders of the cluster", "2020-09-13", "/api/v1/sql"]);
+    cli(&["verify", text(&cluster.nodes[3].dir)]).succeeds();
+}
+
+/// A delete also applies on recorders that had fetched the rows from others.
+fn delete_some_rows(cluster: &Cluster<'_>, rows: &mut Vec<u64>) {
     cluster.nodes[2].influxql("DELETE FROM load WHERE host = 'h1' AND time < 1600030000s");
     rows.retain(|row| row % 3 != 1 || *row >= 30_000);
+
     until("all have applied the delete", || {
         cluster.nodes.iter().all(|node| {
             let counted = node.influxql("SELECT count(value) FROM load");
             counted[0]["values"][0][1] == rows.len()
         })
     });
-    cluster.check(&rows, "after a deletion");
+    cluster.assert_all_return(rows, "after a deletion");
+}
 
-    // A replica dies after others have fetched a part of its files.
-    let others = |http: &str| {
-        let (status, body) = Server::get_csv(http, "SELECT sum(other) AS s FROM load").unwrap();
-        let sum: u64 = rows.iter().map(|row| value(row + 7)).sum();
-        assert_eq!((status, &*body), (200, &*format!("s\n{sum}\n")));
-    };
-    for at in 0..4 {
-        cluster.nodes[at].kill();
-        let living = cluster.nodes.iter().filter(|node| node.server.is_some());
-        living.for_each(|node| others(&node.http));
-        cluster.nodes[at].start();
+/// Queries the column `other`, which the usual check does not make a recorder fetch.
+fn assert_sum_of_other(http: &str, rows: &[u64]) {
+    let (status, body) = Server::get_csv(http, "SELECT sum(other) AS s FROM load").unwrap();
+    let sum: u64 = rows.iter().map(|row| other_value(*row)).sum();
+    assert_eq!((status, &*body), (200, &*format!("s\n{sum}\n")));
+}
+
+/// A replica dies after others have fetched a part of its files.
+fn kill_each_recorder_in_turn(cluster: &mut Cluster<'_>, rows: &[u64]) {
+    for recorder in 0..RECORDERS {
+        cluster.nodes[recorder].kill();
+        for node in cluster.nodes.iter().filter(|node| node.server.is_some()) {
+            assert_sum_of_other(&node.http, rows);
+        }
+
+        cluster.nodes[recorder].start();
         // What was fetched is cached until the next change.
-        cluster.nodes[at].influxql("DELETE FROM other");
-        cluster.settle(at, 2);
-        cluster.check(&rows, "one is back");
-        cluster.nodes[at].kill();
-        cluster.check(&rows, &format!("without recorder {at}"));
-        cluster.nodes[at].start();
+        cluster.nodes[recorder].influxql("DELETE FROM other");
+        cluster.await_balance(recorder, COPIES);
+        cluster.assert_all_return(rows, "one is back");
+
+        cluster.nodes[recorder].kill();
+        cluster.assert_all_return(rows, &format!("without recorder {recorder}"));
+        cluster.nodes[recorder].start();
         until("it serves queries again", || {
-            cluster.nodes[at].endpoint().influxql("SHOW DATABASES").is_ok()
+            cluster.nodes[recorder].endpoint().influxql("SHOW DATABASES").is_ok()
         });
     }
-    cluster.settle(0, 2);
-    cluster.check(&rows, "after all have died once");
+    cluster.await_balance(0, COPIES);
+    cluster.assert_all_return(rows, "after all have died once");
+}
 
-    // Manual moves, valid and invalid.
-    let replicas = |placement: &Value| -> Vec<String> {
-        let replicas = placement["keepers"].as_array().unwrap().iter();
-        replicas.map(|it| it.as_str().unwrap().to_owned()).collect()
-    };
+/// Makes one manual move, and tries invalid ones.
+fn move_a_volume(cluster: &Cluster<'_>, rows: &[u64]) {
     let volume = &cluster.volumes(0)[0];
-    let (id, from) = (volume["volume"].to_string(), replicas(volume)[0].clone());
+    let id = volume["volume"].to_string();
+    let from = replicas(volume)[0].clone();
     let to = cluster.addresses.iter().find(|address| !replicas(volume).contains(address)).unwrap();
+
     cluster.cli(0, &["move", &id, &from, to]).succeeds();
     cluster.cli(0, &["move", &id, &from, to]).fails_with(1, &["has no replica of volume"]);
     cluster.cli(0, &["move", "1", &from, to]).fails_with(1, &["no volume 1"]);
     cluster.cli(0, &["drain", "127.0.0.1:1"]).fails_with(1, &["no recorder at 127.0.0.1:1"]);
-    cluster.settle(0, 2);
-    cluster.check(&rows, "after a move");
 
-    // One leaves for good.
+    cluster.await_balance(0, COPIES);
+    cluster.assert_all_return(rows, "after a move");
+}
+
+fn remove_last_recorder(cluster: &mut Cluster<'_>, rows: &[u64]) {
     let gone = cluster.addresses[3].clone();
     cluster.cli(0, &["drain", &gone]).succeeds();
     until("nothing is left on it", || {
-        let volumes = cluster.settle(0, 2);
+        let volumes = cluster.await_balance(0, COPIES);
         volumes.iter().all(|placement| !replicas(placement).contains(&gone))
     });
     assert!(cluster.cli(0, &["status"]).succeeds().out.contains("0, drained"));
+
     cluster.nodes[3].kill();
     until("the removal is committed", || cluster.cli(0, &["remove", &gone]).code == Some(0));
-    cluster.check(&rows, "without one for good");
+    cluster.assert_all_return(rows, "without one for good");
+}
 
-    // A query on its directory alone reports what is missing.
-    let alone = cli(&["query", "-d", text(&cluster.nodes[3].dir), "SELECT count(*) FROM load"]);
-    alone.fails_with(1, &["on other recorders of the cluster", "2020-09-13", "/api/v1/sql"]);
-    cli(&["verify", text(&cluster.nodes[3].dir)]).succeeds();
+/// Returns the index of the Raft log that a recorder has saved in `file`, or 0 if there is none.
+fn saved_log_index(node: &Node<'_>, file: &str) -> u64 {
+    let text = std::fs::read(node.dir.join("cluster").join(file));
+    let json = serde_json::from_slice::<Value>(&text.unwrap_or_default()).unwrap_or_default();
+    json["index"].as_u64().or_else(|| json["applied"]["index"].as_u64()).unwrap_or(0)
+}
+
+/// Writes to `node` until it has purged its log well past the present, so that a recorder that is
+/// down now will need a snapshot.
+fn write_until_log_is_purged(node: &Node<'_>) {
+    let known = saved_log_index(node, "applied.json");
+    let mut row = 0;
+    until("the log is purged", || {
+        row += 1;
+        node.endpoint().write(&format!("k{row}"), "other value=1");
+        saved_log_index(node, "purged.json") > known + 100
+    });
 }
 
 #[test]
 fn the_only_replica_of_a_volume_survives_installing_a_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(dir.path(), "1KB");
-    let dirs: Vec<_> = cluster.nodes.iter().map(|node| node.dir.join("cluster")).collect();
     cluster.cli(0, &["copies", "1", "--after", "1s"]).succeeds();
-    cluster.write_old(0..ROWS * 3);
-    let volume = &cluster.settle(0, 1)[0];
+    cluster.write_old(0..BATCH_ROWS * 3);
+    let volume = &cluster.await_balance(0, 1)[0];
     let replica = volume["keepers"][0].as_str().unwrap();
     let replica = cluster.addresses.iter().position(|address| address == replica).unwrap();
-    let index = |file: &str| {
-        let text = std::fs::read(dirs[(replica + 1) % 4].join(file));
-        let json = serde_json::from_slice::<Value>(&text.unwrap_or_default()).unwrap_or_default();
-        json["index"].as_u64().or_else(|| json["applied"]["index"].as_u64()).unwrap_or(0)
-    };
-    let rows: Vec<u64> = (0..ROWS * 3).collect();
-    cluster.check(&rows, "one has it");
+    let rows: Vec<u64> = (0..BATCH_ROWS * 3).collect();
+    cluster.assert_all_return(&rows, "one has it");
+
+    // Without its only replica, the volume is unavailable.
     cluster.nodes[replica].kill();
-    let other = (replica + 1) % 4;
+    let other = (replica + 1) % RECORDERS;
     // After this change, only files that are fetched again are valid.
     until("a quorum commits the delete", || {
         cluster.nodes[other].endpoint().influxql("DELETE FROM other").is_ok()
     });
-    let response = Server::client(&cluster.nodes[other].http)
+    let (status, body) = Server::client(&cluster.nodes[other].http)
         .get("/api/v1/sql", &[("q", "SELECT count(*) FROM load")])
         .unwrap();
-    let text = String::from_utf8_lossy(&response.1).into_owned();
-    assert!(response.0 == 503 && text.contains("are unavailable now"), "{} {text}", response.0);
+    let body = String::from_utf8_lossy(&body);
+    assert!(status == 503 && body.contains("are unavailable now"), "{status} {body}");
 
-    // It misses more of the log than is kept.
-    let (known, mut row) = (index("applied.json"), 0);
-    until("the log is purged", || {
-        row += 1;
-        cluster.nodes[other].endpoint().write(&format!("k{row}"), "other value=1");
-        index("purged.json") > known + 100
-    });
-    // The folder `before` may exist too briefly for polling.
+    write_until_log_is_purged(&cluster.nodes[other]);
+    // The replica keeps its files in the folder `before`, which may exist too briefly for polling.
     let events =
         inotify::init(inotify::CreateFlags::NONBLOCK | inotify::CreateFlags::CLOEXEC).unwrap();
-    inotify::add_watch(&events, &dirs[replica], inotify::WatchFlags::DELETE).unwrap();
+    let watched = cluster.nodes[replica].dir.join("cluster");
+    inotify::add_watch(&events, &watched, inotify::WatchFlags::DELETE).unwrap();
     cluster.nodes[replica].start();
+
     until("the volume is back", || {
         let counted = cluster.nodes[other].endpoint().influxql("SELECT count(value) FROM load");
         counted.is_ok_and(|counted| counted[0]["values"][0][1] == rows.len())
     });
-    cluster.settle(0, 1);
-    cluster.check(&rows, "after it has installed a snapshot");
+    cluster.await_balance(0, 1);
+    cluster.assert_all_return(&rows, "after it has installed a snapshot");
+
     let mut buffer = [MaybeUninit::uninit(); 4096];
     let mut events = inotify::Reader::new(events, &mut buffer);
     until("it removes the files that it kept beside the snapshot", || {
-        let mut is_before = || events.next().ok().map(|it| it.file_name() == Some(c"before"));
-        std::iter::from_fn(&mut is_before).any(|found| found)
+        while let Ok(event) = events.next() {
+            if event.file_name() == Some(c"before") {
+                return true;
+            }
+        }
+        false
     });
 }

@@ -1,11 +1,15 @@
-//! The resource controller while a load saturates all CPUs.
+//! The resource controller while `stress-ng` saturates all CPUs.
+//!
+//! The controller throttles nodes in steps, the least important first, and undoes the steps
+//! afterwards. A step reads `node setting value: reason`.
 
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Peer, root};
 
 use super::*;
 
-fn plant(domain: u16) -> String {
+/// Returns a launch file with a simulated pump, and a recorder, detector and viewer that read it.
+fn plant_launch_file(domain: u16) -> String {
     let model = root().join("launch/models/vibration.twm");
     format!(
         "domain: {domain}\nnodes:\n  \
@@ -17,39 +21,69 @@ fn plant(domain: u16) -> String {
     )
 }
 
-struct Load(Child);
+/// A `stress-ng` with two workers for each CPU, which runs until it is dropped.
+struct CpuLoad(Child);
 
-impl Drop for Load {
+impl CpuLoad {
+    fn start(stress: &Path, sandbox: &Sandbox) -> Self {
+        let workers = 2 * std::thread::available_parallelism().unwrap().get();
+        let mut command = Command::new(stress);
+        command.args(["-q", "-t", "300", "--cpu", &workers.to_string()]);
+        Self(Child::spawn(command.current_dir(&sandbox.dir)))
+    }
+}
+
+impl Drop for CpuLoad {
     fn drop(&mut self) {
         self.0.signal(libc::SIGTERM);
         self.0.wait(TIMEOUT);
     }
 }
 
+/// Asserts that the dashboard lists the viewer's last step, if this machine has a browser.
+fn assert_dashboard_shows_throttling(run: &Run) {
+    let page = run.dashboard_url().unwrap();
+    let shown = CommandOutput::of(
+        Peer::python("steps.py").args([&page, "viewer\tshows\t1 of 4 samples\t1 of 8 samples"]),
+    );
+    assert!(Peer::program("chromium").is_none() || shown.code == Some(0), "{shown}");
+}
+
+/// Kills the controller, and asserts that its successor leaves the throttled viewer as it is.
+fn assert_controller_is_replaceable(run: &Run) {
+    let controller = run.pid("controller");
+    let viewer = run.pid("viewer");
+    let before = priority(viewer);
+
+    Command::new("kill").args(["-9", &controller.to_string()]).status().unwrap();
+    until("another one runs", || run.pid("controller") != controller);
+
+    assert_eq!((run.pid("viewer"), priority(viewer)), (viewer, before));
+    assert!(!run.steps().iter().any(|step| step.starts_with("viewer shows all")));
+}
+
 #[test]
 fn under_load_the_viewer_is_throttled_first_and_restored_afterwards() {
     let Some(stress) = Peer::program("stress-ng") else { return };
-    let (sandbox, domain) = (Sandbox::new(), free_domain());
-    let run = sandbox.up("run", &plant(domain), "");
+    let sandbox = Sandbox::new();
+    let domain = free_domain();
+    let run = sandbox.up("run", &plant_launch_file(domain), "");
+    // A second run sees the same load, but must take no step.
     let frozen = sandbox.up(
         "frozen",
         "nodes: {eyes: {run: [sleep, '600'], resources: {class: view}}}",
         "--frozen",
     );
     run.await_step("pump priority");
-    let workers = 2 * std::thread::available_parallelism().unwrap().get();
-    let load = Load(Child::spawn(
-        Command::new(stress)
-            .args(["-q", "-t", "300", "--cpu", &workers.to_string()])
-            .current_dir(&sandbox.dir),
-    ));
-    let order = [
+
+    let load = CpuLoad::start(&stress, &sandbox);
+    let throttling_steps = [
         "viewer shows 1 of 2",
         "viewer shows 1 of 8",
         "detector waiting batches of 5",
         "detector waiting batches of 20",
     ];
-    assert!(order.map(|step| run.await_step(step)).is_sorted(), "{:?}", run.steps());
+    assert!(throttling_steps.map(|step| run.await_step(step)).is_sorted(), "{:?}", run.steps());
 
     // Each step is on the bus and on the page, with its reason.
     let echo = Child::spawn(
@@ -57,27 +91,17 @@ fn under_load_the_viewer_is_throttled_first_and_restored_afterwards() {
     );
     let line = echo.line_where(TIMEOUT, |line| line.contains("1 of 8 samples"));
     assert!(line.contains(r#""node":"viewer""#) && line.contains("CPU"), "{line}");
-    let page = run.dashboard_url().unwrap();
-    let shown = CommandOutput::of(
-        Peer::python("steps.py").args([&page, "viewer\tshows\t1 of 4 samples\t1 of 8 samples"]),
-    );
-    assert!(Peer::program("chromium").is_none() || shown.code == Some(0), "{shown}");
+    assert_dashboard_shows_throttling(&run);
 
-    // A controller that is killed affects no node.
-    let (controller, viewer) = (run.pid("controller"), run.pid("viewer"));
-    let before = priority(viewer);
-    Command::new("kill").args(["-9", &controller.to_string()]).status().unwrap();
-    until("another one runs", || run.pid("controller") != controller);
-    assert_eq!((run.pid("viewer"), priority(viewer)), (viewer, before));
-    assert!(!run.steps().iter().any(|step| step.starts_with("viewer shows all")));
-    assert_eq!(frozen.end().0["steps"], 0);
+    assert_controller_is_replaceable(&run);
+    assert_eq!(frozen.interrupt().summary["steps"], 0);
 
     drop(load);
-    let back = [
+    let restoring_steps = [
         "detector waiting sleeps: no node is behind",
         "viewer shows all samples: no node is behind",
     ];
-    assert!(back.map(|step| run.await_step(step)).is_sorted(), "{:?}", run.steps());
-    let (summary, stderr, succeeded) = run.end();
+    assert!(restoring_steps.map(|step| run.await_step(step)).is_sorted(), "{:?}", run.steps());
+    let Outcome { summary, stderr, succeeded } = run.interrupt();
     assert!(succeeded && summary["topics"].as_array().unwrap().len() >= 3, "{summary}\n{stderr}");
 }

@@ -1,49 +1,70 @@
-//! Memory limits, and nodes that leak.
+//! Memory limits of launched nodes, and what the launcher does with a node that leaks.
+//!
+//! The nodes are mostly small scripts in a [`Sandbox`]. A step is a change that the resource
+//! manager reports, as `node setting value: reason`.
 
 use super::*;
 
 /// Takes 1 MiB more every 25 ms in a child of the node, and never more than 512 MiB.
 const LEAK: &str = r#"[sh, -c, 'echo begun; perl -e "for (1..512) { push @a, q(x) x (1<<20); select undef, undef, undef, 0.025 }"; sleep 600']"#;
 
-fn is_restarted(sandbox: &Sandbox, run: Run, why: &str) {
+/// Asserts that the node `leaks` is restarted for `reason` while `beside` keeps running, and ends
+/// the run.
+fn assert_only_leak_restarts(sandbox: &Sandbox, run: Run, reason: &str) {
     let beside = run.pid("beside");
     until("it has begun again", || {
         sandbox.read("run/logs/leaks.log").matches("begun").count() >= 2
     });
     assert_eq!(run.pid("beside"), beside);
+
     let steps = run.steps();
     assert!(
-        steps.iter().any(|it| it.starts_with("leaks memory stopped") && it.contains(why)),
+        steps.iter().any(|step| step.starts_with("leaks memory stopped") && step.contains(reason)),
         "{steps:?}"
     );
-    let (_, stderr, succeeded) = run.end();
+
+    let Outcome { stderr, succeeded, .. } = run.interrupt();
     assert!(succeeded && stderr.contains("leaks was stopped"), "{stderr}");
 }
 
-fn file(resources: &str) -> String {
+/// Returns a launch file with the node `leaks`, which has these `resources`, and the idle node
+/// `beside`.
+fn leaking_launch_file(resources: &str) -> String {
     let respawn = "respawn: {backoff: 100ms, max: unlimited}";
     format!(
-        "nodes:\n  leaks: {{run: {LEAK}, {respawn}, resources: {resources}}}\n  beside: {{run: [sleep, '600']}}\n"
+        "nodes:\n  \
+           leaks: {{run: {LEAK}, {respawn}, resources: {resources}}}\n  \
+           beside: {{run: [sleep, '600']}}\n"
     )
 }
 
 #[test]
 fn a_node_over_its_memory_limit_is_restarted() {
-    for sandbox in [Sandbox::new, Sandbox::without_root] {
-        let sandbox = sandbox();
-        is_restarted(&sandbox, sandbox.up("run", &file("{memory: 40MiB}"), ""), "40 MiB");
+    for new_sandbox in [Sandbox::new, Sandbox::without_root] {
+        let sandbox = new_sandbox();
+        let run = sandbox.up("run", &leaking_launch_file("{memory: 40MiB}"), "");
+        assert_only_leak_restarts(&sandbox, run, "40 MiB");
     }
 }
 
 #[test]
 fn pages_that_workers_share_with_their_parent_count_once() {
     let sandbox = Sandbox::new();
+    // Eight processes share 20 MiB, which would exceed the limit if it counted for each.
     let forks = r#"[perl, -e, '$a = q(x) x (20<<20); fork; fork; fork; open F, ">>forked"; print F "x"; close F; sleep 600']"#;
-    let run = sandbox.up("run", &format!("nodes:\n  forks: {{run: {forks}, resources: {{memory: 100MiB}}}}\n  leaks: {{run: {LEAK}, resources: {{memory: 100MiB}}}}\n"), "");
+    let file = format!(
+        "nodes:\n  \
+           forks: {{run: {forks}, resources: {{memory: 100MiB}}}}\n  \
+           leaks: {{run: {LEAK}, resources: {{memory: 100MiB}}}}\n"
+    );
+
+    let run = sandbox.up("run", &file, "");
     until("all workers are there", || sandbox.read("forked").len() >= 8);
+    // The end of the leaking node shows that the limits have been checked.
     run.await_step("leaks memory stopped");
+
     assert!(!run.steps().iter().any(|step| step.starts_with("forks")), "{:?}", run.steps());
-    run.end();
+    run.interrupt();
 }
 
 #[test]
@@ -55,35 +76,30 @@ fn a_server_refuses_an_oversized_result_and_releases_memory_when_idle() {
         "",
     );
     let page = wait_for("the server listens", || run.dashboard_url());
-    let curl = |path: &str, words: &[&str]| {
-        CommandOutput::of(
-            Command::new("curl")
-                .arg("-s")
-                .arg(page.clone() + path)
-                .args(words)
-                .current_dir(&sandbox.dir),
-        )
-        .out
+    let curl = |path: &str, options: &[&str]| {
+        let mut command = Command::new("curl");
+        command.arg("-s").arg(page.clone() + path).args(options);
+        CommandOutput::of(command.current_dir(&sandbox.dir)).out
     };
     curl("query", &["--data-urlencode", "q=create database x"]);
     for part in 0..6 {
-        sandbox.write(
-            "lines",
-            &(0..100_000)
-                .map(|row| format!("m v={row} {}\n", part * 100_000 + row))
-                .collect::<String>(),
-        );
+        let lines: String =
+            (0..100_000).map(|row| format!("m v={row} {}\n", part * 100_000 + row)).collect();
+        sandbox.write("lines", &lines);
         assert_eq!(curl("write?db=x", &["--data-binary", "@lines"]), "");
     }
+
     let response = curl("query?db=x", &["--data-urlencode", "q=select v, v, v, v, v, v from m"]);
     assert!(
         response.contains("error") && response.len() < 1000,
         "{}",
         &response[..response.len().min(300)]
     );
+
     // This step is reported only when the node's memory has shrunk.
     run.await_step("server memory");
-    assert_eq!(run.end().0["nodes"][0]["restarts"], 0);
+    assert_eq!(run.interrupt().summary["nodes"][0]["restarts"], 0);
+
     sandbox.write("small.yaml", "nodes: {server: {kind: serve, resources: {memory: 16MiB}}}");
     sandbox.cli("check small.yaml").succeeds().stderr_contains(&["with less than 128 MiB"]);
 }
@@ -92,21 +108,20 @@ fn a_server_refuses_an_oversized_result_and_releases_memory_when_idle() {
 fn shared_memory_is_no_way_around_a_limit() {
     let sandbox = Sandbox::new();
     let shared = tempfile::tempdir_in("/dev/shm").unwrap();
-    if sandbox.allows(&["memory limits"]) {
-        let script = format!(
-            "for n in $(seq 60); do head -c 1M /dev/zero > {}/$n; done; sleep 600",
-            shared.path().display()
-        );
-        let run = sandbox.up(
-            "run",
-            &format!(
-                "nodes: {{fills: {{run: [sh, -c, '{script}'], resources: {{memory: 16MiB}}}}}}"
-            ),
-            "",
-        );
-        run.await_step("fills memory stopped");
-        run.end();
+    if !sandbox.allows(&["memory limits"]) {
+        return;
     }
+    let script = format!(
+        "for n in $(seq 60); do head -c 1M /dev/zero > {}/$n; done; sleep 600",
+        shared.path().display()
+    );
+    let file =
+        format!("nodes: {{fills: {{run: [sh, -c, '{script}'], resources: {{memory: 16MiB}}}}}}");
+
+    let run = sandbox.up("run", &file, "");
+
+    run.await_step("fills memory stopped");
+    run.interrupt();
 }
 
 #[test]
@@ -114,20 +129,22 @@ fn a_node_without_a_limit_is_stopped_before_its_host_is_full() {
     let sandbox = Sandbox::new();
     // The host is a control group inside our own.
     let host =
-        group(std::process::id(), "memory").join(format!("small-host-{}", std::process::id()));
+        cgroup_dir(std::process::id(), "memory").join(format!("small-host-{}", std::process::id()));
     let limit = host.join("memory.limit_in_bytes");
     if fs::create_dir(&host).is_err() || fs::write(&limit, "300M").is_err() {
         let _ = fs::remove_dir(&host);
         return tidewire_skip::skip!("it takes root and cgroup v1 to make a small host");
     }
-    sandbox.write("run.yaml", &file("{}"));
+
+    sandbox.write("run.yaml", &leaking_launch_file("{}"));
     let line = format!(
         "echo $$ > {}/cgroup.procs && exec ./tidewire up run.yaml --json --for 0 -o run",
         host.display()
     );
     let run =
         sandbox.start("run", Command::new("sh").args(["-c", &line]).current_dir(&sandbox.dir));
-    is_restarted(&sandbox, run, "the host has only");
+
+    assert_only_leak_restarts(&sandbox, run, "the host has only");
     assert!(read(host.join("memory.oom_control")).contains("oom_kill 0"));
     until("the host is empty", || fs::remove_dir(&host).is_ok());
 }

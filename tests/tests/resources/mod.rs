@@ -1,4 +1,9 @@
-//! The resource manager and the hosts of `tidewire up`, on real processes, checked against what the kernel reports.
+//! The resource manager and the hosts of `tidewire up`, on real processes, checked against what the
+//! kernel reports.
+//!
+//! This file has the fixtures: a [`Sandbox`] to launch in, the [`Run`] of a launch file, and
+//! readers of `/proc`. A step is a change that the resource manager makes to a node and logs in
+//! `steps.jsonl`.
 
 mod adaptive;
 mod declared;
@@ -17,11 +22,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde_json::Value;
 use tidewire_tests::{Child, CommandOutput, TIMEOUT, binary, until, wait_for};
 
+/// The id of the unprivileged user `nobody`, and of its group.
 const NOBODY: u32 = 65534;
 
-/// A world-writable directory with the binary in it. Tests run one at a time, since each measures CPU scheduling.
+/// A world-writable directory with the binary in it. Tests run one at a time, since each measures
+/// CPU scheduling.
 struct Sandbox {
     dir: tempfile::TempDir,
+    /// Commands run as this user, or else as the test's own.
     user: Option<u32>,
     _lock: MutexGuard<'static, ()>,
 }
@@ -34,9 +42,9 @@ impl Sandbox {
         fs::set_permissions(&dir, Permissions::from_mode(0o777)).unwrap();
         // The build's folder may be closed to others.
         let program = dir.path().join("tidewire");
-        fs::hard_link(binary(), &program)
-            .or_else(|_| fs::copy(binary(), &program).map(drop))
-            .unwrap();
+        if fs::hard_link(binary(), &program).is_err() {
+            fs::copy(binary(), &program).unwrap();
+        }
         Self { dir, user: None, _lock }
     }
 
@@ -56,10 +64,13 @@ impl Sandbox {
         fs::write(self.path(name), text).unwrap();
     }
 
+    /// Returns a `tidewire` command that runs in the sandbox. Spaces separate its arguments.
     fn command(&self, words: &str) -> Command {
         let mut command = Command::new(self.path("tidewire"));
         command.args(words.split(' ')).current_dir(&self.dir).env("PATH", "/usr/bin:/bin");
-        self.user.inspect(|user| _ = command.uid(*user).gid(*user));
+        if let Some(user) = self.user {
+            command.uid(user).gid(user);
+        }
         command
     }
 
@@ -67,11 +78,11 @@ impl Sandbox {
         CommandOutput::of(&mut self.command(words))
     }
 
-    /// Whether these checks of `doctor` pass.
+    /// Whether these checks of `doctor` pass. If not, the test is reported as skipped.
     fn allows(&self, names: &[&str]) -> bool {
         let checks = self.cli("doctor --json").json();
         let verdict = |name: &&str| {
-            checks.as_array().unwrap().iter().find(|it| it["name"] == *name).unwrap()["verdict"]
+            checks.as_array().unwrap().iter().find(|check| check["name"] == *name).unwrap()["verdict"]
                 .clone()
         };
         let is_allowed = names.iter().all(|name| verdict(name) == "ok");
@@ -84,12 +95,11 @@ impl Sandbox {
     /// Runs a launch file into the folder `name` until it is ended.
     fn up(&self, name: &str, file: &str, options: &str) -> Run {
         self.write(&format!("{name}.yaml"), file);
-        self.start(
-            name,
-            &mut self.command(format!("up {name}.yaml --json --for 0 -o {name} {options}").trim()),
-        )
+        let line = format!("up {name}.yaml --json --for 0 -o {name} {options}");
+        self.start(name, &mut self.command(line.trim()))
     }
 
+    /// Starts a launcher whose command names `name` as its output folder.
     fn start(&self, name: &str, command: &mut Command) -> Run {
         let err = self.path(&format!("{name}.err"));
         Run {
@@ -100,9 +110,18 @@ impl Sandbox {
     }
 }
 
+/// What a launcher leaves when it has ended.
+struct Outcome {
+    summary: Value,
+    stderr: String,
+    succeeded: bool,
+}
+
+/// A running `tidewire up`.
 struct Run {
     launcher: Child,
     dir: PathBuf,
+    /// The file that has the launcher's standard error.
     err: PathBuf,
 }
 
@@ -112,7 +131,7 @@ impl Run {
         read(&self.err).lines().find_map(|line| Some(line.strip_prefix("dashboard: ")?.to_owned()))
     }
 
-    /// Each as `node setting after: reason`.
+    /// Returns the steps so far, each as `node setting after: reason`.
     fn steps(&self) -> Vec<String> {
         let describe = |step: Value| {
             let [node, setting, after, reason] = ["node", "setting", "after", "reason"]
@@ -127,52 +146,56 @@ impl Run {
     }
 
     /// Waits for a step with this prefix, and returns its index.
-    fn await_step(&self, begins: &str) -> usize {
-        let index = || self.steps().iter().position(|step| step.starts_with(begins));
+    fn await_step(&self, prefix: &str) -> usize {
+        let index = || self.steps().iter().position(|step| step.starts_with(prefix));
         // A controller takes a second or more for each.
         let deadline = std::time::Instant::now() + 4 * TIMEOUT;
         while index().is_none() && std::time::Instant::now() < deadline {
             std::thread::sleep(TIMEOUT / 600);
         }
-        index().unwrap_or_else(|| panic!("no `{begins}` in {:#?}", self.steps()))
+        index().unwrap_or_else(|| panic!("no `{prefix}` in {:#?}", self.steps()))
     }
 
     /// The process of a node on the launcher's host, or of its controller.
     fn pid(&self, node: &str) -> u32 {
-        let is_it = |pid: &u32| {
-            let parent = status(*pid, "PPid") == self.launcher.pid().to_string();
-            let marks =
-                [read(format!("/proc/{pid}/environ")), read(format!("/proc/{pid}/cmdline"))]
-                    .concat();
-            parent
-                && marks.contains(&if node == "controller" {
-                    "\0control\0".to_owned()
-                } else {
-                    format!("TIDEWIRE_NODE={node}\0")
-                })
+        // The controller is known by an argument, and a node by a variable.
+        let marker = match node {
+            "controller" => "\0control\0".to_owned(),
+            _ => format!("TIDEWIRE_NODE={node}\0"),
         };
-        wait_for(&format!("{node} runs"), || numbers("/proc").into_iter().find(is_it))
+        let is_node = |pid: &u32| {
+            let is_child = proc_status(*pid, "PPid") == self.launcher.pid().to_string();
+            let invocation =
+                read(format!("/proc/{pid}/environ")) + &read(format!("/proc/{pid}/cmdline"));
+            is_child && invocation.contains(&marker)
+        };
+        wait_for(&format!("{node} runs"), || process_ids_in("/proc").into_iter().find(is_node))
     }
 
-    /// Interrupts the run, and returns its summary, its standard error, and whether it succeeded.
-    fn end(mut self) -> (Value, String, bool) {
+    /// Presses Ctrl-C, and waits until the launcher has ended.
+    fn interrupt(mut self) -> Outcome {
         self.launcher.signal(libc::SIGINT);
         let lines = self.launcher.rest(2 * TIMEOUT);
-        let (succeeded, stderr) = (self.launcher.wait(TIMEOUT).success(), read(&self.err));
-        (serde_json::from_str(lines.last().expect(&stderr)).unwrap(), stderr, succeeded)
+        let succeeded = self.launcher.wait(TIMEOUT).success();
+        let stderr = read(&self.err);
+        let summary = serde_json::from_str(lines.last().expect(&stderr)).unwrap();
+        Outcome { summary, stderr, succeeded }
     }
 }
 
+/// Reads a file as text. A missing file is empty.
 fn read(path: impl AsRef<Path>) -> String {
     String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
 }
 
-fn numbers(dir: impl AsRef<Path>) -> Vec<u32> {
+/// Lists the processes in `/proc`, or the threads in `/proc/PID/task`.
+fn process_ids_in(dir: impl AsRef<Path>) -> Vec<u32> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
 }
 
-fn status(pid: u32, name: &str) -> String {
+/// Returns a field of `/proc/PID/status`, which is empty once the process is gone.
+fn proc_status(pid: u32, name: &str) -> String {
     let text = read(format!("/proc/{pid}/status"));
     text.lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
@@ -181,20 +204,30 @@ fn status(pid: u32, name: &str) -> String {
         .to_owned()
 }
 
-/// Niceness and real-time priority of a thread.
-fn priority(thread: u32) -> (i32, i32) {
+/// How the kernel schedules a thread.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Priority {
+    nice: i32,
+    /// This is 0 for a thread that is not real-time.
+    real_time: i32,
+}
+
+fn priority(thread: u32) -> Priority {
     let stat = read(format!("/proc/{thread}/stat"));
-    let field = |number: usize| {
-        stat.rsplit_once(") ").unwrap().1.split(' ').nth(number - 3).unwrap().parse().unwrap()
-    };
-    (field(19), field(40))
+    // The fields are numbered as in proc(5). Field 3 follows the name, which may contain spaces.
+    let (_, after_name) = stat.rsplit_once(") ").unwrap();
+    let field = |number: usize| after_name.split(' ').nth(number - 3).unwrap().parse().unwrap();
+    Priority { nice: field(19), real_time: field(40) }
 }
 
 /// The folder of a process's control group, where they are mounted as usual.
-fn group(pid: u32, controller: &str) -> PathBuf {
+fn cgroup_dir(pid: u32, controller: &str) -> PathBuf {
     let text = read(format!("/proc/{pid}/cgroup"));
-    let mut lines = text.lines().map(|line| line.splitn(3, ':').collect::<Vec<_>>());
-    let own = lines.clone().find(|line| line[1].split(',').any(|it| it == controller));
-    let line = own.or_else(|| lines.find(|line| line[1].is_empty())).unwrap();
-    format!("/sys/fs/cgroup/{}{}", line[1], line[2]).into()
+    // Each line reads `id:controllers:path`. That of cgroup version 2 names no controllers.
+    let mut groups = text.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+    let version_1 =
+        groups.clone().find(|(names, _)| names.split(',').any(|name| name == controller));
+    let version_2 = groups.find(|(names, _)| names.is_empty());
+    let (controllers, path) = version_1.or(version_2).unwrap();
+    format!("/sys/fs/cgroup/{controllers}{path}").into()
 }

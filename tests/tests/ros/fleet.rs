@@ -1,4 +1,8 @@
-//! `docs/guides/fleet.md`, as typed: three rclpy robots and their office, each in a network namespace.
+//! `docs/guides/fleet.md`, as typed: three rclpy robots and their office, each in a network
+//! namespace.
+//!
+//! The one test runs the guide's `sh` blocks in order. Between them it cuts the links, breaks a
+//! motor, and checks what the office has recorded and what the robots have received.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ffi::OsStr;
@@ -27,18 +31,27 @@ const MESSAGES_PER_SECOND: u64 = 100;
 /// Two seconds of the camera.
 const FRAMES_AROUND_FAULT: u64 = 20;
 
+// The levels of `diagnostic_msgs/DiagnosticStatus` that count as a warning.
+const WARN: u8 = 1;
+const ERROR: u8 = 2;
+
+// The guide uses these examples, which the test replaces with real values.
+const EXAMPLE_OFFICE_ADDRESS: &str = "10.0.0.7";
+const EXAMPLE_INCIDENT: &str = "3f09a1c27b";
+
 /// The `sh` blocks of the guide that have not run yet.
 struct Guide(VecDeque<String>);
 
 impl Guide {
     fn read() -> Self {
         let page = std::fs::read_to_string(root().join("docs/guides/fleet.md")).unwrap();
-        let page = page.replace("10.0.0.7", &Mesh::address(OFFICE));
+        let page = page.replace(EXAMPLE_OFFICE_ADDRESS, &Mesh::address(OFFICE));
         let blocks = page.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());
         Self(blocks.map(str::to_owned).collect())
     }
 
-    /// The commands of the next block, without the comment that says where they run.
+    /// Takes the commands of the next block, which must contain `command`. The block's first line
+    /// is a comment that must name the `place` where they run.
     fn next(&mut self, place: &str, command: &str) -> String {
         let block = self.0.pop_front().expect("the guide has another block");
         let (comment, commands) = block.split_once('\n').unwrap();
@@ -102,7 +115,10 @@ impl Drop for Host<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let logs = self.command("sh").args(["-c", "tail recordings/*/logs/*.log"]).output();
-            eprintln!("{}", String::from_utf8_lossy(&logs.map(|it| it.stdout).unwrap_or_default()));
+            eprintln!(
+                "{}",
+                String::from_utf8_lossy(&logs.map(|output| output.stdout).unwrap_or_default())
+            );
         }
     }
 }
@@ -166,8 +182,9 @@ impl<'a> Robot<'a> {
 
 /// Waits until the office has recorded what the robots have sent, and so many seconds more.
 fn await_recording(office: &Host<'_>, robots: &[Robot<'_>], seconds: u64) {
-    let goals = robots.iter().map(|robot| robot.sent() + seconds * MESSAGES_PER_SECOND);
-    for (robot, goal) in robots.iter().zip(Vec::from_iter(goals)) {
+    let goals: Vec<u64> =
+        robots.iter().map(|robot| robot.sent() + seconds * MESSAGES_PER_SECOND).collect();
+    for (robot, goal) in robots.iter().zip(goals) {
         let what = format!("the office has {goal} messages of {}", robot.name);
         until(&what, || robot.recorded(office) >= goal);
     }
@@ -196,22 +213,30 @@ fn survive_an_outage(mesh: &Mesh, office: &Host<'_>, robots: &[Robot<'_>]) {
         // It counts a message after it has published it.
         assert!(robot.recorded(office) <= sent + 1, "the link of {} is cut", robot.name);
     }
+
     cut_links(mesh, false);
     await_recording(office, robots, 0);
 }
 
-/// Injects the fault, and waits until the robot is warned and the office has its camera's frames. Returns the incident's id.
+/// Injects the fault, and waits until the robot is warned and the office has its camera's frames.
+/// Returns the incident's id.
 fn report_a_fault(office: &Host<'_>, robot: &Robot<'_>) -> String {
     let before = robot.request("fail");
     let known = before["statuses"].as_array().unwrap().len();
     let warning = wait_for("the robot is warned", || {
-        let is_warning = |status: &Value| status["level"] == 1 || status["level"] == 2;
+        let is_warning = |status: &Value| status["level"] == WARN || status["level"] == ERROR;
         let is_fault =
             |status: &Value| status["fields"].as_str().unwrap().contains("float64_value");
-        robot.statuses().into_iter().skip(known).find(|it| is_warning(it) && is_fault(it))
+        robot
+            .statuses()
+            .into_iter()
+            .skip(known)
+            .find(|status| is_warning(status) && is_fault(status))
     });
+
     let sql = format!(
-        "SELECT count(*) > 0 AS found FROM anomaly WHERE point = '{}' AND model LIKE '%-relations/%'",
+        "SELECT count(*) > 0 AS found FROM anomaly \
+         WHERE point = '{}' AND model LIKE '%-relations/%'",
         robot.point()
     );
     until("the model has found the fault", || office.query(&sql)[0]["found"] == true);
@@ -238,6 +263,7 @@ fn assert_recorded_once(office: &Host<'_>, robots: &[Robot<'_>]) {
         expected.push(json!({ "point": robot.point(), "messages": sent, "currents": sent }));
     }
     await_recording(office, robots, 0);
+
     let sql = r#"SELECT point, count(*) AS messages, count(DISTINCT float64_value) AS currents
                  FROM "/motor" GROUP BY point ORDER BY point"#;
     assert_eq!(office.query(sql), json!(expected));
@@ -250,6 +276,7 @@ fn send_marker(office: &Host<'_>, robot: &str) {
     office.run(&format!("tidewire topic pub --ros {topic} '{status}' --once"));
 }
 
+/// Asserts that the guide's `replay` reaches no robot, and that one without `--local` does.
 fn replay_at_the_office(office: &Host<'_>, robots: &[Robot<'_>], replay: &str) {
     office.run("tidewire export -d office/recording --topic /robot2/diagnostics -o own.mcap");
     let played =
@@ -258,6 +285,7 @@ fn replay_at_the_office(office: &Host<'_>, robots: &[Robot<'_>], replay: &str) {
         played.out.contains("robot1/cmd_vel") && !played.err.contains("will forward"),
         "{played}"
     );
+
     std::thread::scope(|scope| {
         for robot in robots {
             let name = robot.name;
@@ -267,7 +295,7 @@ fn replay_at_the_office(office: &Host<'_>, robots: &[Robot<'_>], replay: &str) {
     for robot in robots {
         let marker = format!("{}/marker", robot.name);
         until("the marker arrives", || {
-            robot.statuses().iter().any(|it| it["hardware_id"] == *marker)
+            robot.statuses().iter().any(|status| status["hardware_id"] == *marker)
         });
         assert_eq!(robot.request("report")["repeated_commands"], 0, "{}", robot.name);
         assert!(!robot.has_repeated_status(), "the replay has reached {}", robot.name);
@@ -281,11 +309,37 @@ fn replay_at_the_office(office: &Host<'_>, robots: &[Robot<'_>], replay: &str) {
     until("the old diagnostics arrive", || robots[FAULTY].has_repeated_status());
 }
 
+/// Asserts that the output of the guide's queries has each robot and its battery, which has 21, 22
+/// or 23 V.
+fn assert_answers_cover_all_robots(answers: &str, robots: &[Robot<'_>]) {
+    let words = Vec::from_iter(answers.split_whitespace()).join(" ");
+    for (robot, voltage) in robots.iter().zip(21..) {
+        let battery = format!("/{}/battery_state {voltage}", robot.name);
+        assert!(words.contains(&robot.point()) && words.contains(&battery), "{answers}");
+    }
+}
+
+fn assert_incident_has_camera_snapshot(shown: &str) {
+    let (_, snapshot) = shown.split_once("\nsnapshot ").unwrap_or_else(|| panic!("{shown}"));
+    assert!(snapshot.contains("/camera") && snapshot.contains("robot2/"), "{shown}");
+}
+
+fn assert_robots_got_only_their_own_statuses(robots: &[Robot<'_>]) {
+    for robot in robots {
+        for status in robot.statuses() {
+            let about = status["hardware_id"].as_str().unwrap();
+            assert!(about.starts_with(robot.name), "{} has got {status}", robot.name);
+        }
+    }
+}
+
 #[test]
 fn the_fleet_guide_works_as_typed() {
     let Some(mesh) = Mesh::of(1 + ROBOT_NAMES.len(), Impairment::default()) else { return };
     let mut guide = Guide::read();
     let office = Host::new(&mesh.hosts[OFFICE]);
+
+    // Start the fleet. Only the office's bridge listens to the network.
     office.run(&guide.next("office", "init fleet"));
     let office_launcher = office.start(&guide.next("office", "up fleet-office.yaml"));
     let up = guide.next("each robot", "up fleet-robot.yaml");
@@ -296,35 +350,27 @@ fn the_fleet_guide_works_as_typed() {
     await_recording(&office, &robots, 3);
     assert_eq!(office.open_ports(), [format!("{}:7447", Mesh::address(OFFICE))]);
     assert_eq!(robots[0].host.open_ports(), [""; 0]);
+
     survive_an_outage(&mesh, &office, &robots);
 
     let answers = office.run(&guide.next("office", "query")).out;
-    let words = Vec::from_iter(answers.split_whitespace()).join(" ");
-    for (robot, voltage) in robots.iter().zip(21..) {
-        let battery = format!("/{}/battery_state {voltage}", robot.name);
-        assert!(words.contains(&robot.point()) && words.contains(&battery), "{answers}");
-    }
+    assert_answers_cover_all_robots(&answers, &robots);
 
+    // Restart the office with a model of the healthy motors, and then break one.
     office.run(&guide.next("office", "train"));
     stop(office_launcher);
     let office_launcher = office.start(&guide.next("office", "model:=motor.twm"));
     // A detector takes a fault in its first three seconds for a new baseline.
     await_recording(&office, &robots, 4);
     let incident = report_a_fault(&office, &robots[FAULTY]);
-    let show = guide.next("office", "incident show").replace("3f09a1c27b", &incident);
-    let shown = office.run(&show).out;
-    let (_, snapshot) = shown.split_once("\nsnapshot ").unwrap_or_else(|| panic!("{shown}"));
-    assert!(snapshot.contains("/camera") && snapshot.contains("robot2/"), "{shown}");
+    let show = guide.next("office", "incident show").replace(EXAMPLE_INCIDENT, &incident);
+    assert_incident_has_camera_snapshot(&office.run(&show).out);
 
     assert_recorded_once(&office, &robots);
     replay_at_the_office(&office, &robots, &guide.next("office", "replay"));
     assert!(guide.0.is_empty(), "not run: {:?}", guide.0);
-    for robot in &robots {
-        for status in robot.statuses() {
-            let about = status["hardware_id"].as_str().unwrap();
-            assert!(about.starts_with(robot.name), "{} has got {status}", robot.name);
-        }
-    }
+    assert_robots_got_only_their_own_statuses(&robots);
+
     stop(office_launcher);
     for robot in robots {
         stop(robot.launcher);

@@ -1,10 +1,14 @@
 //! What `record --ros` takes from its options and its environment, and what it costs.
+//!
+//! The messages come from rclpy nodes, which publish on the test's request. The `robot` sends 100
+//! messages on `/imu`, and 20 each on `/chatter` and `/custom`, whose `alignment_check` counts from
+//! 0. The `busy` node sends `/custom` before it has described its type.
 
 use serde_json::json;
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Child, Peer, cli, memory_kib, query, scratch, text, tidewire, until};
 
-use super::{on, request, stop};
+use super::{count_messages, request, stop, tidewire_in};
 
 on_both_releases!(
     names_and_variables_are_those_of_ros,
@@ -15,7 +19,8 @@ on_both_releases!(
 );
 
 fn names_and_variables_are_those_of_ros(release: &str) {
-    let (domain, scratch) = (free_domain(), scratch());
+    let domain = free_domain();
+    let scratch = scratch();
     let dir = scratch.path().join("run");
     let robot = Peer::ros(release, domain, &["robot"]);
     let mut record =
@@ -23,19 +28,24 @@ fn names_and_variables_are_those_of_ros(release: &str) {
     record.args(["--filter", "/custom:=alignment_check >= 15", "--max-hz", "/imu:=0.001"]);
     record.env_remove("TIDEWIRE_DOMAIN").env("ROS_DOMAIN_ID", domain.to_string());
     let recorder = Child::spawn(record.env("AMENT_PREFIX_PATH", Peer::ros_prefix(release)));
+
     request(&robot, "publish /imu /chatter /custom", "published");
     stop(recorder);
-    let count =
-        |topic: &str| query(&dir, &format!(r#"SELECT count(*) n FROM "{topic}""#))[0]["n"].take();
-    assert_eq!(["/imu", "/chatter", "/custom"].map(count), [1, 20, 5]);
+
+    let counts = ["/imu", "/chatter", "/custom"].map(|topic| count_messages(&dir, topic));
+    assert_eq!(counts, [1, 20, 5]);
 }
 
 #[test]
 fn a_rate_limit_for_a_misspelled_topic_is_reported() {
-    let (domain, scratch) = (free_domain(), scratch());
-    let (domain, dir) = (domain.to_string(), scratch.path().join("run"));
+    let domain = free_domain();
+    let scratch = scratch();
+    let domain = domain.to_string();
+    let dir = scratch.path().join("run");
     let options = ["--max-hz", "/scna:=1", "--for", "1s", "--domain", &domain, "-o", text(&dir)];
+
     let output = cli(&[&["record", "--ros"], &options[..]].concat()).succeeds();
+
     assert!(
         output.err.contains("--max-hz had no effect: no recorded topic is `/scna`"),
         "{output}"
@@ -44,46 +54,60 @@ fn a_rate_limit_for_a_misspelled_topic_is_reported() {
 
 #[test]
 fn the_recorder_of_a_launch_file_stops_while_a_ros_node_keeps_publishing() {
-    let (domain, scratch) = (free_domain(), scratch());
-    let (file, dir) = (scratch.path().join("robot.yaml"), scratch.path().join("runs"));
+    let domain = free_domain();
+    let scratch = scratch();
+    let file = scratch.path().join("robot.yaml");
+    let dir = scratch.path().join("runs");
     let nodes = "nodes:\n  recorder: {kind: record, params: {topics: [/clock]}}\n";
     std::fs::write(&file, format!("version: 1\ndomain: {domain}\n{nodes}")).unwrap();
     let _simulator = Peer::ros("kilted", domain, &["simulator"]);
+
     let output = cli(&["up", text(&file), "--for", "3s", "-o", text(&dir)]).succeeds();
+
     assert!(output.out.contains("rt/clock"), "{output}");
 }
 
 fn a_filter_waits_for_the_type_without_losing_messages(release: &str) {
-    let (domain, scratch) = (free_domain(), scratch());
+    let domain = free_domain();
+    let scratch = scratch();
     let dir = scratch.path().join("run");
     let node = Peer::ros(release, domain, &["busy"]);
-    let mut record = on(domain, &["record", "--ros", "/custom", "-o", text(&dir)]);
+    let mut record = tidewire_in(domain, &["record", "--ros", "/custom", "-o", text(&dir)]);
     // The rate limit applies to what the filter passes.
     record.args(["--filter", "/custom:=alignment_check >= 3", "--max-hz", "/custom:=0.001"]);
     let recorder = Child::spawn(&mut record);
+
     request(&node, "publish spin", "published");
     let values = r#"SELECT alignment_check FROM "/custom""#;
     until("a message is recorded", || {
         cli(&["query", "-d", text(&dir), values]).out.contains("(1 row")
     });
     stop(recorder);
+
     assert_eq!(query(&dir, values), json!([{ "alignment_check": 3 }]));
 }
 
 #[test]
 fn a_type_that_its_node_never_describes_is_reported() {
-    for then in ["end", "stay"] {
-        let (domain, scratch) = (free_domain(), scratch());
+    for afterwards in ["end", "stay"] {
+        let domain = free_domain();
+        let scratch = scratch();
         let [dir, log, bag] = ["run", "log", "bag"].map(|name| scratch.path().join(name));
         let node = Peer::ros("kilted", domain, &["busy"]);
-        let mut record = on(domain, &["record", "--ros", "/custom", "-o", text(&dir)]);
+        let mut record = tidewire_in(domain, &["record", "--ros", "/custom", "-o", text(&dir)]);
         let recorder = Child::spawn(record.stderr(std::fs::File::create(&log).unwrap()));
-        request(&node, &format!("publish {then}"), "published");
+
+        request(&node, &format!("publish {afterwards}"), "published");
         let warnings =
             || std::fs::read_to_string(&log).unwrap().matches("without its type").count();
-        until("the warning", || then == "stay" || warnings() > 0);
+        // The warning comes when the node ends, and otherwise at the latest when the recorder
+        // stops.
+        if afterwards == "end" {
+            until("the warning", || warnings() > 0);
+        }
         stop(recorder);
-        assert!(warnings() > 0, "{then}");
+
+        assert!(warnings() > 0, "{afterwards}");
         assert_eq!(query(&dir, r#"SELECT count(*) n FROM "/custom""#), json!([{ "n": 20 }]));
         cli(&["export", "-d", text(&dir), "-o", text(&bag), "--bag"])
             .succeeds()
@@ -92,39 +116,46 @@ fn a_type_that_its_node_never_describes_is_reported() {
 }
 
 fn nodes_that_send_one_message_and_end_are_recorded(release: &str) {
-    let (domain, scratch) = (free_domain(), scratch());
+    let domain = free_domain();
+    let scratch = scratch();
     let dir = scratch.path().join("run");
-    let mut record = on(domain, &["record", "--ros", "/once", "-o", text(&dir)]);
+    let mut record = tidewire_in(domain, &["record", "--ros", "/once", "-o", text(&dir)]);
     // Tidewire's request for a first sample has to precede this ACKNACK, on a machine of any speed.
     record
         .env("CYCLONEDDS_URI", "<Internal><PreEmptiveAckDelay>2s</PreEmptiveAckDelay></Internal>");
-    let (recorder, node) = (Child::spawn(&mut record), Peer::ros(release, domain, &["once"]));
+    let recorder = Child::spawn(&mut record);
+    let node = Peer::ros(release, domain, &["once"]);
+
     request(&node, "publish 2", "published");
     request(&node, "at_once 20", "published");
     stop(recorder);
+
     assert_eq!(query(&dir, r#"SELECT count(DISTINCT data) n FROM "/once""#), json!([{ "n": 22 }]));
 }
 
 fn a_camera_takes_bounded_memory(release: &str) {
-    record_a_camera(release, "cyclone");
+    check_memory_with_camera(release, "cyclone");
 }
 
 fn a_camera_takes_bounded_memory_on_rustdds(release: &str) {
-    record_a_camera(release, "rustdds");
+    check_memory_with_camera(release, "rustdds");
 }
 
-fn record_a_camera(release: &str, dds: &str) {
-    let (domain, scratch) = (free_domain(), scratch());
+fn check_memory_with_camera(release: &str, dds: &str) {
+    let domain = free_domain();
+    let scratch = scratch();
     let dir = scratch.path().join("run");
     let camera = Peer::ros(release, domain, &["camera"]);
-    let recorder = Child::spawn(&mut on(
+    let recorder = Child::spawn(&mut tidewire_in(
         domain,
         &["record", "--ros", "/camera", "--dds", dds, "-o", text(&dir)],
     ));
-    // 620 MB.
+
+    // The 100 images have 620 MB, which is more than the recorder may hold.
     request(&camera, "publish 100", "published");
-    let heap = memory_kib(recorder.pid(), "RssAnon").unwrap();
-    assert!(heap < 500 << 10, "{heap} KiB");
+
+    let heap_kib = memory_kib(recorder.pid(), "RssAnon").unwrap();
+    assert!(heap_kib < 500 << 10, "{heap_kib} KiB");
     stop(recorder);
     assert_eq!(query(&dir, r#"SELECT count(*) n FROM "/camera""#), json!([{ "n": 100 }]));
 }

@@ -1,10 +1,14 @@
 //! Time, QoS and the graph of a replay, as the users of rosbag2 expect them.
+//!
+//! The tests replay to rclpy nodes, either what they have recorded from other nodes or the bag
+//! `latched`. That has the texts 1 to 20 on `/chatter`, 50 ms apart, and a message on `/tf_static`
+//! that was published an hour before them.
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, cli, query, text};
 
-use super::{bag, imported, on, request, stop};
+use super::{import_bag, read_bag, request, stop, tidewire_in, write_bag};
 
 on_both_releases!(
     an_old_latched_message_delays_nothing,
@@ -14,16 +18,19 @@ on_both_releases!(
 );
 
 fn an_old_latched_message_delays_nothing(release: &str) {
-    let (_scratch, dir) = imported("latched");
+    let (_scratch, dir) = import_bag("latched");
     let period = ["--from", "2023-11-14T22:13:20.5Z", "--to", "2023-11-14T22:13:20.7Z"];
+
     for (options, texts) in [(&[][..], 1..21), (&["--order", "source"], 1..21), (&period, 10..14)] {
         let domain = free_domain();
         let listener = Peer::ros(release, domain, &["listener", "/chatter", "/tf_static"]);
+
         let replay = [&["replay", text(&dir), "--wait", "30"], options].concat();
-        assert!(Child::spawn(&mut on(domain, &replay)).wait(2 * TIMEOUT).success());
+        assert!(Child::spawn(&mut tidewire_in(domain, &replay)).wait(2 * TIMEOUT).success());
+
         let received =
             request(&listener, &format!("take {} 1", texts.len()), "taken")["messages"].take();
-        let texts: Vec<Value> = texts.map(|it| json!({ "data": it.to_string() })).collect();
+        let texts: Vec<Value> = texts.map(|number| json!({ "data": number.to_string() })).collect();
         assert_eq!(
             received,
             json!({ "/chatter": texts, "/tf_static": [{ "transforms": [] }] }),
@@ -34,77 +41,81 @@ fn an_old_latched_message_delays_nothing(release: &str) {
 
 #[test]
 fn a_regex_matches_the_names_of_ros_and_of_the_bus() {
-    let (_scratch, dir) = imported("latched");
+    let (_scratch, dir) = import_bag("latched");
     for regex in ["^/tf_static$", "^rt/tf_"] {
         let replay = ["replay", text(&dir), "--regex", regex, "--wait", "0"];
-        let output = CommandOutput::of(&mut on(free_domain(), &replay)).succeeds();
+        let output = CommandOutput::of(&mut tidewire_in(free_domain(), &replay)).succeeds();
         assert!(output.out.contains("tf_static") && !output.out.contains("chatter"), "{output}");
     }
 }
 
 fn the_clock_is_the_simulated_one(release: &str) {
     /// The times that the simulator can have.
-    const SECONDS: std::ops::Range<f64> = 1000.0..1600.0;
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
-    let dirs = ["simulated", "real"].map(|name| scratch.path().join(name));
+    const SIMULATED_SECONDS: std::ops::Range<f64> = 1000.0..1600.0;
+
+    let domain = free_domain();
+    let scratch = tempfile::tempdir().unwrap();
+    let [simulated, real] = ["simulated", "real"].map(|name| scratch.path().join(name));
     let simulator = Peer::ros(release, domain, &["simulator"]);
-    let recorders = [
-        Child::spawn(&mut on(
-            domain,
-            &["record", "--ros", "/point", "--use-sim-time", "-o", text(&dirs[0])],
-        )),
-        Child::spawn(&mut on(
-            domain,
-            &["record", "--ros", "/point", "/clock", "-o", text(&dirs[1])],
-        )),
-    ];
+
+    // One recorder stamps its messages with the simulated time, and the other one records `/clock`.
+    let with_sim_time = ["record", "--ros", "/point", "--use-sim-time", "-o", text(&simulated)];
+    let with_clock = ["record", "--ros", "/point", "/clock", "-o", text(&real)];
+    let recorders =
+        [with_sim_time, with_clock].map(|args| Child::spawn(&mut tidewire_in(domain, &args)));
     request(&simulator, "publish 2", "published");
     recorders.into_iter().for_each(stop);
+
     let file = scratch.path().join("simulated.mcap");
-    cli(&["export", "-d", text(&dirs[0]), "-o", text(&file)]).succeeds();
+    cli(&["export", "-d", text(&simulated), "-o", text(&file)]).succeeds();
     let read = Peer::run_python("mcap_peer.py", &["read", text(&file)]);
-    let is_simulated = |it: &&Value| SECONDS.contains(&(it["logged"].as_f64().unwrap() / 1e9));
+    let is_simulated =
+        |message: &&Value| SIMULATED_SECONDS.contains(&(message["logged"].as_f64().unwrap() / 1e9));
     assert_eq!(read.iter().filter(is_simulated).count(), 20, "{read:?}");
 
-    for dir in &dirs {
+    // The replays of both give a node the simulated time.
+    for dir in [&simulated, &real] {
         let domain = free_domain();
         let follower = Peer::ros(release, domain, &["follower"]);
-        CommandOutput::of(&mut on(
-            domain,
-            &["replay", text(dir), "--clock", "100", "--wait", "30"],
-        ))
-        .succeeds();
+        let replay = ["replay", text(dir), "--clock", "100", "--wait", "30"];
+        CommandOutput::of(&mut tidewire_in(domain, &replay)).succeeds();
         let taken = request(&follower, "take", "taken");
-        assert!(SECONDS.contains(&taken["seconds"].as_f64().unwrap()), "{taken}");
+        assert!(SIMULATED_SECONDS.contains(&taken["seconds"].as_f64().unwrap()), "{taken}");
     }
 }
 
+/// The node `mixed` has writers of different QoS on each topic. The node `demanding` must get only
+/// the reliable messages of `/state`, and the latched one of `/frames`.
 fn each_writer_keeps_its_qos(release: &str) {
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
-    let (dir, bag) = (scratch.path().join("run"), scratch.path().join("bag"));
+    let domain = free_domain();
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path().join("run");
+    let bag = scratch.path().join("bag");
     let mixed = Peer::ros(release, domain, &["mixed"]);
-    let recorder =
-        Child::spawn(&mut on(domain, &["record", "--ros", "/state", "/frames", "-o", text(&dir)]));
+    let recorder = Child::spawn(&mut tidewire_in(
+        domain,
+        &["record", "--ros", "/state", "/frames", "-o", text(&dir)],
+    ));
     request(&mixed, "publish", "published");
     stop(recorder);
+
     cli(&["export", "-d", text(&dir), "-o", text(&bag), "--bag"]).succeeds();
-    let read = Peer::run_python("bag_peer.py", &["read", text(&bag)]);
-    let count = |topic: &str| read.iter().filter(|message| message[0] == topic).count();
+    let messages = read_bag(&bag);
+    let count = |topic: &str| messages.iter().filter(|message| message.topic == topic).count();
     let recorded = query(&dir, r#"SELECT count(*) n FROM "/state""#)[0]["n"].take();
-    assert_eq!((json!(count("/state")), count("/frames")), (recorded, 2));
+    assert_eq!(recorded, count("/state"));
+    assert_eq!(count("/frames"), 2);
 
     let state: Vec<String> = (0..20).map(|number| format!("reliable {number}")).collect();
     for (path, dds) in [(&dir, "cyclone"), (&bag, "cyclone"), (&dir, "rustdds")] {
         let domain = free_domain();
         let user = Peer::ros(release, domain, &["demanding"]);
-        let mut replay = on(domain, &["replay", text(path), "--dds", dds, "--wait", "30"]);
+        let mut replay = tidewire_in(domain, &["replay", text(path), "--dds", dds, "--wait", "30"]);
         let output = CommandOutput::of(replay.env("XDG_CACHE_HOME", scratch.path())).succeeds();
+
         let taken = request(&user, "take", "taken");
-        assert_eq!(
-            (&taken["state"], &taken["frames"]),
-            (&json!(state), &json!(["latched"])),
-            "{dds}"
-        );
+        assert_eq!(taken["state"], json!(state), "{dds}");
+        assert_eq!(taken["frames"], json!(["latched"]), "{dds}");
         if dds == "rustdds" {
             output.stderr_contains(&["USER_DATA"]);
         }
@@ -112,21 +123,29 @@ fn each_writer_keeps_its_qos(release: &str) {
 }
 
 fn a_replay_is_one_node_with_type_hashes(release: &str) {
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let domain = free_domain();
+    let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run");
     let robot = Peer::ros(release, domain, &["robot"]);
     // Without `--ros` the discovery data is recorded, too.
-    let recorder = Child::spawn(&mut on(domain, &["record", "-o", text(&dir)]));
+    let recorder = Child::spawn(&mut tidewire_in(domain, &["record", "-o", text(&dir)]));
     request(&robot, "publish /custom", "published");
     stop(recorder);
-    // It has no hashes.
-    cli(&["import", &bag(scratch.path(), "latched"), "-d", text(&scratch.path().join("bag"))])
-        .succeeds();
+    // An imported bag, unlike the recording, has no type hashes.
+    cli(&[
+        "import",
+        &write_bag(scratch.path(), "latched"),
+        "-d",
+        text(&scratch.path().join("bag")),
+    ])
+    .succeeds();
 
     for (name, topic) in [("run", "/custom"), ("bag", "/chatter")] {
-        let (domain, dir) = (free_domain(), scratch.path().join(name));
+        let domain = free_domain();
+        let dir = scratch.path().join(name);
         let listener = Peer::ros(release, domain, &["listener", topic]);
-        let replay = Child::spawn(&mut on(domain, &["replay", text(&dir), "--loop"]));
+        let replay = Child::spawn(&mut tidewire_in(domain, &["replay", text(&dir), "--loop"]));
+
         let graph = request(&listener, "graph", "graph");
         assert_eq!(graph["nodes"], json!(["tidewire_replay"]));
         assert_eq!(graph["hashes"], json!([true]));

@@ -1,4 +1,8 @@
-//! The variables of ROS 2 decide whom Tidewire reaches, as they do for an rclpy node. Each host is a network namespace.
+//! The variables of ROS 2 decide whom Tidewire reaches, as they do for an rclpy node. Each host is
+//! a network namespace.
+//!
+//! Writers run on the laptop of a [`Site`], each with its own variables and topic. A listener on
+//! each of the four hosts subscribes to all topics. A topic's audience is the hosts that hear it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -20,7 +24,8 @@ on_both_releases!(
     a_robot_forgets_a_replay_that_has_ended
 );
 
-/// Every program has it. It is octal, so a program that takes it for domain 10 reaches nobody.
+/// Every program gets this variable. Its value is octal, so a program that takes it for domain 10
+/// reaches nobody.
 const DOMAIN: &str = "ROS_DOMAIN_ID=010";
 
 const LOCALHOST: &str = "ROS_AUTOMATIC_DISCOVERY_RANGE=LOCALHOST";
@@ -34,28 +39,59 @@ const SECURED: &str = "ROS_SECURITY_ENABLE=true ROS_SECURITY_STRATEGY=Enforce \
 /// Each expected listener gets this many messages, so that a wrong one has time to get its first.
 const MESSAGES: u64 = 10;
 
-/// The name of a topic; the variables of its writer; the listeners that hear it.
-type Case = (&'static str, &'static str, &'static str);
+/// A writer on the laptop, and who must hear it. The lists are separated by spaces.
+#[derive(Clone, Copy)]
+struct Case {
+    topic: &'static str,
+    variables: &'static str,
+    audience: &'static str,
+}
 
-/// rclpy and Tidewire both write these.
+/// A case whose writer is `tidewire replay` with these options.
+struct ReplayCase {
+    case: Case,
+    options: &'static str,
+}
+
+/// rclpy and Tidewire both write these. 10.81.2.2 is the host `peer`.
 const CASES: [Case; 9] = [
-    ("unset", "", "caller laptop robot"),
-    ("domain", "ROS_DOMAIN_ID=9", ""),
-    ("localhost", LOCALHOST, "caller laptop"),
-    ("misspelt", "ROS_AUTOMATIC_DISCOVERY_RANGE=subnet", "caller laptop"),
-    ("off", "ROS_AUTOMATIC_DISCOVERY_RANGE=OFF ROS_STATIC_PEERS=10.81.2.2", ""),
-    ("peer", "ROS_STATIC_PEERS=10.81.2.2", "caller laptop peer robot"),
-    (
-        "localhost_and_peer",
-        "ROS_AUTOMATIC_DISCOVERY_RANGE=LOCALHOST ROS_STATIC_PEERS=10.81.2.2",
-        "caller laptop peer",
-    ),
-    (
-        "system_default",
-        "ROS_AUTOMATIC_DISCOVERY_RANGE=SYSTEM_DEFAULT ROS_STATIC_PEERS=10.81.2.2",
-        "caller laptop robot",
-    ),
-    ("permissive", "ROS_SECURITY_ENABLE=true", "caller laptop robot"),
+    // The defaults, and another domain.
+    Case { topic: "unset", variables: "", audience: "caller laptop robot" },
+    Case { topic: "domain", variables: "ROS_DOMAIN_ID=9", audience: "" },
+    // A range alone. One that is misspelt acts as LOCALHOST.
+    Case { topic: "localhost", variables: LOCALHOST, audience: "caller laptop" },
+    Case {
+        topic: "misspelt",
+        variables: "ROS_AUTOMATIC_DISCOVERY_RANGE=subnet",
+        audience: "caller laptop",
+    },
+    // A static peer in each range.
+    Case {
+        topic: "off",
+        variables: "ROS_AUTOMATIC_DISCOVERY_RANGE=OFF ROS_STATIC_PEERS=10.81.2.2",
+        audience: "",
+    },
+    Case {
+        topic: "peer",
+        variables: "ROS_STATIC_PEERS=10.81.2.2",
+        audience: "caller laptop peer robot",
+    },
+    Case {
+        topic: "localhost_and_peer",
+        variables: "ROS_AUTOMATIC_DISCOVERY_RANGE=LOCALHOST ROS_STATIC_PEERS=10.81.2.2",
+        audience: "caller laptop peer",
+    },
+    Case {
+        topic: "system_default",
+        variables: "ROS_AUTOMATIC_DISCOVERY_RANGE=SYSTEM_DEFAULT ROS_STATIC_PEERS=10.81.2.2",
+        audience: "caller laptop robot",
+    },
+    // Security that is not enforced.
+    Case {
+        topic: "permissive",
+        variables: "ROS_SECURITY_ENABLE=true",
+        audience: "caller laptop robot",
+    },
 ];
 
 /// A laptop with a link to each of three other hosts, and a folder with a recording.
@@ -65,7 +101,8 @@ struct Site {
     robot: Namespace,
     /// Its listener keeps to localhost, so it hears only writers that name it.
     peer: Namespace,
-    /// Its listener keeps to localhost, and names the laptop. A robot that still calls a killed node sends the same packets.
+    /// Its listener keeps to localhost, and names the laptop. A robot that still calls a killed
+    /// node sends the same packets.
     caller: Namespace,
     folder: TempDir,
     shared_memory: TempDir,
@@ -86,6 +123,7 @@ impl Site {
         Some(site)
     }
 
+    /// Makes the recording `drive`, with ten texts `go` on `/cmd`, 200 ms apart.
     fn record_commands(&self) {
         let store = Recording::open(&self.folder.path().join("drive"));
         let meta = TopicMeta::raw("rt/cmd", "std_msgs::msg::dds_::String_");
@@ -114,7 +152,8 @@ impl Site {
         CommandOutput::of(script().arg("add").arg(&enclaves).arg("tidewire")).succeeds();
     }
 
-    /// Writes a launch file that replays the recording on `topic`, and names neither a domain nor a network.
+    /// Writes a launch file that replays the recording on `topic`, and names neither a domain nor a
+    /// network.
     fn write_launch_file(&self, topic: &str) {
         let params =
             json!({ "dir": "drive", "loop": true, "remap": [format!("rt/cmd:=rt/{topic}")] });
@@ -122,6 +161,8 @@ impl Site {
         std::fs::write(self.folder.path().join("replay.yaml"), file.to_string()).unwrap();
     }
 
+    /// Returns a command for `host` that inherits no ROS 2 setting, and gets [`DOMAIN`] and
+    /// `variables`.
     fn command(&self, host: &Namespace, program: impl AsRef<OsStr>, variables: &str) -> Command {
         let mut command = host.command(program);
         for name in VARIABLES.into_iter().chain(["TIDEWIRE_DDS", "TIDEWIRE_DOMAIN"]) {
@@ -149,7 +190,8 @@ impl Site {
         Child::spawn(&mut self.tidewire(&self.laptop, variables, &line))
     }
 
-    /// Starts `reach.py` with a `/dev/shm` of its own, through which Fast DDS would otherwise reach all hosts.
+    /// Starts `reach.py` with a `/dev/shm` of its own, through which Fast DDS would otherwise reach
+    /// all hosts.
     fn rclpy(&self, host: &Namespace, release: &str, variables: &str, args: &[String]) -> Child {
         let mut command = self.command(host, "unshare", variables);
         command.args([
@@ -188,6 +230,7 @@ impl Site {
     }
 }
 
+/// Parses `NAME=value NAME=value`.
 fn assignments(variables: &str) -> BTreeMap<&str, &str> {
     variables.split_whitespace().filter_map(|word| word.split_once('=')).collect()
 }
@@ -227,14 +270,62 @@ impl Listeners {
 /// The releases disagree on this variable. Tidewire keeps to loopback, as Humble does.
 fn localhost_only(release: &str) -> Case {
     let audience = if release == "jazzy" { "caller laptop" } else { "caller laptop peer robot" };
-    ("localhost_only", "ROS_LOCALHOST_ONLY=1 ROS_STATIC_PEERS=10.81.2.2", audience)
+    Case {
+        topic: "localhost_only",
+        variables: "ROS_LOCALHOST_ONLY=1 ROS_STATIC_PEERS=10.81.2.2",
+        audience,
+    }
 }
 
-/// The one difference from a node: in a local range, a replay does not answer a host that it has not named (decision 35).
-fn of_replay(variables: &str, audience: &'static str) -> &'static str {
-    let range = assignments(variables).remove("ROS_AUTOMATIC_DISCOVERY_RANGE");
+/// The one difference from a node: in a local range, a replay does not answer a host that it has
+/// not named (decision 35).
+fn as_replay(mut case: Case) -> ReplayCase {
+    let range = assignments(case.variables).remove("ROS_AUTOMATIC_DISCOVERY_RANGE");
     let is_local = !matches!(range, None | Some("SYSTEM_DEFAULT"));
-    if is_local { audience.trim_start_matches("caller") } else { audience }
+    if is_local {
+        case.audience = case.audience.trim_start_matches("caller");
+    }
+    ReplayCase { case, options: "--ros" }
+}
+
+/// Returns [`CASES`], and those that only a replay has.
+fn replay_cases(release: &str) -> Vec<ReplayCase> {
+    let with_uri = "ROS_AUTOMATIC_DISCOVERY_RANGE=LOCALHOST CYCLONEDDS_URI=cyclone.xml";
+    let replay_only = [
+        // A local range holds without `--ros`, on RustDDS, and against a peer in Cyclone's
+        // configuration.
+        ReplayCase {
+            case: Case { audience: "laptop", ..localhost_only(release) },
+            options: "--ros",
+        },
+        ReplayCase {
+            case: Case { topic: "without_ros", variables: LOCALHOST, audience: "laptop" },
+            options: "",
+        },
+        ReplayCase {
+            case: Case { topic: "rustdds", variables: LOCALHOST, audience: "laptop" },
+            options: "--ros --dds rustdds",
+        },
+        ReplayCase {
+            case: Case { topic: "cyclonedds_uri", variables: with_uri, audience: "laptop" },
+            options: "--ros",
+        },
+        // An option overrides a variable.
+        ReplayCase {
+            case: Case {
+                topic: "option",
+                variables: "ROS_LOCALHOST_ONLY=1",
+                audience: "caller laptop peer",
+            },
+            options: "--ros --peer 10.81.2.2",
+        },
+        // No listener has the keys.
+        ReplayCase {
+            case: Case { topic: "secured", variables: SECURED, audience: "" },
+            options: "--ros",
+        },
+    ];
+    CASES.into_iter().map(as_replay).chain(replay_only).collect()
 }
 
 fn tidewire_reaches_the_hosts_that_rclpy_reaches(release: &str) {
@@ -245,44 +336,33 @@ fn tidewire_reaches_the_hosts_that_rclpy_reaches(release: &str) {
                    <Peer Address="10.81.2.2"/>
                    </Peers></Discovery></Domain></CycloneDDS>"#;
     std::fs::write(site.folder.path().join("cyclone.xml"), peers).unwrap();
-    let with_uri = format!("{LOCALHOST} CYCLONEDDS_URI=cyclone.xml");
-    // Each has a topic, variables, options and an audience.
-    let replays = [
-        ("localhost_only", localhost_only(release).1, "--ros", "laptop"),
-        ("without_ros", LOCALHOST, "", "laptop"),
-        ("rustdds", LOCALHOST, "--ros --dds rustdds", "laptop"),
-        ("cyclonedds_uri", with_uri.as_str(), "--ros", "laptop"),
-        ("option", "ROS_LOCALHOST_ONLY=1", "--ros --peer 10.81.2.2", "caller laptop peer"),
-        ("secured", SECURED, "--ros", ""),
-    ];
-    let common = CASES.map(|(topic, variables, audience)| {
-        (topic, variables, "--ros", of_replay(variables, audience))
-    });
-    let replays: Vec<_> = common.into_iter().chain(replays).collect();
+    let replays = replay_cases(release);
 
     let mut expected = Audiences::new();
     let mut expect = |topic: &str, audience: &'static str| {
         expected.insert(topic.to_owned(), audience.split_whitespace().collect());
     };
     let mut environments = BTreeMap::new();
-    for (topic, variables, audience) in CASES.into_iter().chain([localhost_only(release)]) {
+    for Case { topic, variables, audience } in CASES.into_iter().chain([localhost_only(release)]) {
         let topic = format!("rclpy_{topic}");
         expect(&topic, audience);
         environments.insert(topic, assignments(variables));
     }
-    for &(topic, _, _, audience) in &replays {
-        expect(topic, audience);
+    for ReplayCase { case, .. } in &replays {
+        expect(case.topic, case.audience);
     }
     expect("launched", "laptop");
 
     let listeners = site.listeners(release, expected.keys().cloned());
     site.assert_reader_hears_caller(release);
+
+    // All writers run at once: those of rclpy, the replays, and a launched one.
     let talk = ["talk".to_owned(), json!(environments).to_string()];
     let talker = site.rclpy(&site.laptop, release, "", &talk);
     talker.event("ready", TIMEOUT);
     let _replays: Vec<Child> = replays
         .iter()
-        .map(|(topic, variables, options, _)| site.replay(topic, variables, options))
+        .map(|ReplayCase { case, options }| site.replay(case.topic, case.variables, options))
         .collect();
     let up = "up replay.yaml --for 0 --json";
     let mut launcher = Child::spawn(&mut site.tidewire(&site.laptop, LOCALHOST, up));
@@ -295,16 +375,19 @@ fn tidewire_reaches_the_hosts_that_rclpy_reaches(release: &str) {
     launcher.wait(TIMEOUT);
 }
 
-/// Until then it would call the replay's port, and the next node on the laptop would answer in any range.
+/// Until then it would call the replay's port, and the next node on the laptop would answer in any
+/// range.
 fn a_robot_forgets_a_replay_that_has_ended(release: &str) {
     let Some(site) = Site::new() else { return };
     let listener = site.rclpy(&site.robot, release, "", &["listen".into(), "cmd_vel".into()]);
     listener.event("ready", TIMEOUT);
     let has_publishers =
         |count: u64| request(&listener, "report", "heard")["publishers"]["cmd_vel"] == count;
+    // With a lease of an hour, the robot cannot forget the replay by a timeout.
     let long_lease = "CYCLONEDDS_URI=<Discovery><LeaseDuration>1hr</LeaseDuration></Discovery>";
     let mut replay = site.replay("cmd_vel", long_lease, "--ros --interface 10.81.1.1");
     until("the robot knows the replay", || has_publishers(1));
+
     replay.stop(libc::SIGINT);
     until("the robot has forgotten the replay", || has_publishers(0));
 }
@@ -324,7 +407,8 @@ fn a_setting_that_cannot_be_honoured_stops_a_command_before_it_sends() {
         "why --ros /cmd",
         "up replay.yaml",
     ];
-    let received = site.robot.received("eth0");
+    let received_before = site.robot.received("eth0");
+
     for (variables, cause) in [
         ("ROS_DISCOVERY_SERVER=127.0.0.1:11811", "ROS_DISCOVERY_SERVER"),
         ("RMW_IMPLEMENTATION=rmw_zenoh_cpp", "rmw_zenoh_cpp"),
@@ -338,15 +422,18 @@ fn a_setting_that_cannot_be_honoured_stops_a_command_before_it_sends() {
         }
     }
     site.run(SECURED, "replay -d drive --dds rustdds").fails_with(1, &["DDS Security"]);
-    assert_eq!(site.robot.received("eth0"), received);
+
+    assert_eq!(site.robot.received("eth0"), received_before);
 }
 
 #[test]
 fn only_launch_files_for_ros_obey_the_variables() {
     let Some(site) = Site::new() else { return };
     let zenoh = "RMW_IMPLEMENTATION=rmw_zenoh_cpp";
+
     std::fs::write(site.folder.path().join("plant.yaml"), "nodes: {pump: {kind: pump}}").unwrap();
     site.run(zenoh, "up plant.yaml --for 1s").succeeds();
+
     site.run("", "init robot").succeeds();
     site.run(zenoh, "up robot.yaml").fails_with(1, &[zenoh]);
 
@@ -361,6 +448,7 @@ fn only_launch_files_for_ros_obey_the_variables() {
 fn doctor_and_why_name_the_variables() {
     let Some(site) = Site::new() else { return };
     let server = "ROS_DISCOVERY_SERVER=127.0.0.1:11811";
+
     // With its loopback the laptop has four interfaces, the most that Cyclone DDS takes.
     let checks = site.run(server, "doctor --json").json();
     let is_ros = |check: &&Value| check["name"] == "ROS 2";

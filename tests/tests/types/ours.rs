@@ -1,4 +1,7 @@
-//! What we announce is read by a peer that does not know it, or has the same type.
+//! A type that Tidewire announces is read by a peer that does not know it, or has the same type.
+//!
+//! The peer is `tests/interop/peer.py`, on Cyclone DDS. The types are those of `machine.idl` beside
+//! it.
 
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
@@ -8,26 +11,28 @@ use tidewire_idl::{Encoding, Representation, TypeHandle};
 use tidewire_qos::{DataRepresentation, Qos};
 use tidewire_tests::{Child, Peer, TIMEOUT};
 
-use crate::types::{COUNT, twin};
+use crate::types::{COUNT, peer_type};
 
 /// A writer of ours that announces its type, and the values peers would write.
-struct Ours {
+struct AnnouncingWriter {
     _bus: Participant,
     writer: RawWriter,
     ty: TypeHandle,
     values: Vec<Value>,
-    /// Whether it is announced, under the hashes that the peers have.
-    same: bool,
+    /// Whether the type is announced, under the hashes that the peers have for it.
+    has_same_hashes: bool,
 }
 
-impl Ours {
-    fn new(domain: u16, topic: &str, word: &str) -> Self {
+impl AnnouncingWriter {
+    fn new(domain: u16, topic: &str, type_name: &str) -> Self {
+        // A peer prints the hashes of the type, and then the values that it would publish.
         let count = COUNT.to_string();
-        let peer = Child::spawn(Peer::python("peer.py").args(["values", "-", "-", word, &count]));
-        let ty = twin(word);
+        let peer =
+            Child::spawn(Peer::python("peer.py").args(["values", "-", "-", type_name, &count]));
+        let ty = peer_type(type_name);
         let objects = TypeObjects::of(&ty).ok();
         let theirs = peer.event("type", TIMEOUT);
-        let same = objects.is_some_and(|objects| {
+        let has_same_hashes = objects.is_some_and(|objects| {
             let hash = |relation| objects.hash(relation).to_string();
             theirs["minimal"] == hash(Relation::Minimal)
                 && theirs["complete"] == hash(Relation::Complete)
@@ -41,11 +46,11 @@ impl Ours {
         let xcdr2 = vec![DataRepresentation::Xcdr2];
         let qos = Qos { data_representation: xcdr2, ..Qos::reliable() };
         let writer = bus.raw_writer_of(&topic, &ty, &qos).expect("a writer");
-        Self { _bus: bus, writer, ty, values, same }
+        Self { _bus: bus, writer, ty, values, has_same_hashes }
     }
 
-    /// Every value comes to `reader`, in order within its instance.
-    fn reach(&self, reader: &Child) {
+    /// Writes all values, and asserts that `reader` gets them.
+    fn assert_reaches(&self, reader: &Child) {
         self.writer.wait_for_readers(1, TIMEOUT).expect("the peer's reader is found");
         let encoding = Encoding { representation: Representation::Xcdr2, ..Encoding::default() };
         for (i, value) in self.values.iter().enumerate() {
@@ -53,53 +58,60 @@ impl Ours {
             let payload = tidewire_idl::encode(&self.ty, &value, encoding).expect("as above");
             self.writer.write(&payload, i as i64 + 1, None).expect("the write does not time out");
         }
-        let mut received: Vec<_> = (0..COUNT)
-            .map(|_| reader.event("received", TIMEOUT))
-            .map(|mut it| (it["source"].as_i64(), it["value"].take()))
-            .collect();
-        received.sort_by_key(|(time, _)| *time);
-        let received: Vec<Value> = received.into_iter().map(|(_, value)| value).collect();
+
+        // Only the order within an instance is kept, so the samples are sorted by their source
+        // times.
+        let mut events: Vec<Value> =
+            (0..COUNT).map(|_| reader.event("received", TIMEOUT)).collect();
+        events.sort_by_key(|event| event["source"].as_i64());
+        let received: Vec<Value> = events.iter_mut().map(|event| event["value"].take()).collect();
         assert_eq!(received, self.values);
     }
 }
 
-/// A peer that knows nothing but the topic's name.
-fn read_without_idl(word: &str) {
-    let (domain, topic) = (free_domain(), "works/ours");
-    let ours = Ours::new(domain, topic, word);
-    assert!(ours.same, "its hashes differ");
+/// Asserts that a peer that knows nothing but the topic's name reads our type and its values.
+fn check_read_without_idl(type_name: &str) {
+    let domain = free_domain();
+    let topic = "works/ours";
+    let ours = AnnouncingWriter::new(domain, topic, type_name);
+    assert!(ours.has_same_hashes, "its hashes differ");
+
     let reader = Peer::cyclone("read", domain, topic, "-", COUNT);
-    assert_eq!(reader.event("type", TIMEOUT)["name"], format!("works::{word}"));
-    ours.reach(&reader);
+    assert_eq!(reader.event("type", TIMEOUT)["name"], format!("works::{type_name}"));
+    ours.assert_reaches(&reader);
 }
 
 #[test]
 fn a_peer_reads_our_appendable_type_without_its_idl() {
-    read_without_idl("Machine");
+    check_read_without_idl("Machine");
 }
 
 #[test]
 fn a_peer_reads_our_mutable_type_without_its_idl() {
-    read_without_idl("Batch");
+    check_read_without_idl("Batch");
 }
 
 #[test]
 fn a_peer_reads_our_final_type_without_its_idl() {
-    read_without_idl("Drive");
+    check_read_without_idl("Drive");
 }
 
 #[test]
 fn a_peer_with_the_same_type_is_matched_by_it() {
-    let (domain, topic) = (free_domain(), "works/ours");
-    let ours = Ours::new(domain, topic, "Machine");
-    assert!(ours.same, "its hashes differ");
-    ours.reach(&Peer::cyclone("sub", domain, topic, "Machine", COUNT));
+    let domain = free_domain();
+    let topic = "works/ours";
+    let ours = AnnouncingWriter::new(domain, topic, "Machine");
+
+    assert!(ours.has_same_hashes, "its hashes differ");
+    ours.assert_reaches(&Peer::cyclone("sub", domain, topic, "Machine", COUNT));
 }
 
 #[test]
 fn a_peer_whose_hash_of_a_part_would_differ_is_matched_by_name() {
-    let (domain, topic) = (free_domain(), "works/ours");
-    let ours = Ours::new(domain, topic, "Gauge");
-    assert!(!ours.same, "a part of it has typedefs and @nested, which are not kept");
-    ours.reach(&Peer::cyclone("sub", domain, topic, "Gauge", COUNT));
+    let domain = free_domain();
+    let topic = "works/ours";
+    let ours = AnnouncingWriter::new(domain, topic, "Gauge");
+
+    assert!(!ours.has_same_hashes, "a part of it has typedefs and @nested, which are not kept");
+    ours.assert_reaches(&Peer::cyclone("sub", domain, topic, "Gauge", COUNT));
 }
