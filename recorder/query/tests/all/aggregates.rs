@@ -1,17 +1,25 @@
-//! Aggregates that other databases have: `max_by`, `count_if`, `percentile_disc`, `mode`, and sums over lists.
+//! Aggregates that other databases have: `max_by`, `count_if`, `percentile_disc`, `mode`, and sums
+//! over lists.
+//!
+//! Most inputs are inline. In the recording `pumps`, sample `i` has the `codes` [i, i + 1], the
+//! `position` [i, 2i, 3i] and the `motorCurrent` i - 50.
 
 use serde_json::json;
 use tidewire_query::Engine;
 
 use crate::common::{pumps, rows};
 
-const TRADES: &str = "(VALUES ('a', 1, 10, 'x'), ('a', 2, 40, 'y'), ('a', 3, 20, 'y'), ('a', 4, 30, 'z'), \
-                      ('a', 5, NULL, 'x'), ('b', 6, NULL, NULL)) AS t(symbol, id, price, venue)";
+/// Symbol `b` has only NULLs, so an aggregate of all trades equals that of `a`.
+const TRADES: &str = "(VALUES ('a', 1, 10, 'x'), ('a', 2, 40, 'y'), \
+                      ('a', 3, 20, 'y'), ('a', 4, 30, 'z'), ('a', 5, NULL, 'x'), \
+                      ('b', 6, NULL, NULL)) AS t(symbol, id, price, venue)";
 
 #[test]
 fn aggregates_of_groups() {
     let dir = pumps();
     let engine = Engine::open(dir.path()).unwrap();
+
+    // Each call has its result for symbol `a`, and for symbol `b`.
     let cases = [
         ("max_by(id, price)", json!(2), json!(null)),
         ("min_by(venue, price)", json!("x"), json!(null)),
@@ -25,15 +33,16 @@ fn aggregates_of_groups() {
         ("mode(venue)", json!("x"), json!(null)),
         ("mode() WITHIN GROUP (ORDER BY venue DESC)", json!("y"), json!(null)),
     ];
+
     for (call, of_a, of_b) in cases {
         let grouped = format!("SELECT {call} FROM {TRADES} GROUP BY symbol ORDER BY symbol");
         assert_eq!(rows(&engine, &grouped), json!([[of_a], [of_b]]), "{call}");
-        assert_eq!(
-            rows(&engine, &format!("SELECT {call} FROM {TRADES}")),
-            json!([[of_a]]),
-            "{call}"
-        );
+
+        let ungrouped = format!("SELECT {call} FROM {TRADES}");
+        assert_eq!(rows(&engine, &ungrouped), json!([[of_a]]), "{call}");
     }
+
+    // Wrong calls are refused with a remedy.
     for (call, remedy) in [
         ("count_if(price, 1)", "count_if(condition)"),
         ("max_by(price)", "max_by(value, key)"),
@@ -51,17 +60,22 @@ fn aggregates_of_groups() {
 fn sums_over_lists() {
     let dir = pumps();
     let engine = Engine::open(dir.path()).unwrap();
-    let of_topic = "SELECT list_sum(codes), array_avg(codes), array_sum(position), list_avg(position) \
-                    FROM \"plant/pumps\" WHERE point = 'pump1' AND \"motorCurrent\" IN (-47, 40) ORDER BY time";
+
+    let of_topic = "SELECT list_sum(codes), array_avg(codes), \
+                    array_sum(position), list_avg(position) FROM \"plant/pumps\" \
+                    WHERE point = 'pump1' AND \"motorCurrent\" IN (-47, 40) ORDER BY time";
     assert_eq!(rows(&engine, of_topic), json!([[7, 3.5, 18.0, 6.0], [181, 90.5, 540.0, 180.0]]));
-    let built = "SELECT list_sum([1, NULL, 2]), list_avg([1, NULL, 2]), list_sum([]), list_sum(NULL), list_sum([0.5, 1])";
-    assert_eq!(rows(&engine, built), json!([[3, 1.5, null, null, 1.5]]));
+
+    let of_literals = "SELECT list_sum([1, NULL, 2]), list_avg([1, NULL, 2]), \
+                       list_sum([]), list_sum(NULL), list_sum([0.5, 1])";
+    assert_eq!(rows(&engine, of_literals), json!([[3, 1.5, null, null, 1.5]]));
 }
 
 #[test]
 fn a_correlation_that_overflows_is_not_zero() {
     let dir = pumps();
     let engine = Engine::open(dir.path()).unwrap();
+
     for over in ["", "OVER (ORDER BY i ROWS BETWEEN 2 PRECEDING AND 2 FOLLOWING)"] {
         let sql = format!(
             "SELECT DISTINCT isnan(corr(i * 1e200, i) {over}) FROM generate_series(1, 3) AS t(i)"

@@ -1,26 +1,27 @@
 //! IDL's `fixed` as exact decimals.
+//!
+//! The topic `trades` has prices with more digits than a double, so that any detour through floats
+//! shows. Decimals are strings in the JSON of a result.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use tidewire_idl::{TypeHandle, TypeRegistry};
+use tidewire_idl::TypeHandle;
 use tidewire_query::Engine;
 use tidewire_query::rollup::{Builder, Spec};
 use tidewire_store::Store;
 
-use crate::common::{MS, NOON, open, publish, rows};
+use crate::common::{MS, NOON, open_store, parse_type, publish, rows};
 
-const TRADE: &str = "typedef fixed<31,12> Price; \
-    struct T { @key fixed<3,1> lot; Price price; fixed<4,2> pair[2]; sequence<Price> fills; long n; };";
+const TRADE: &str = "typedef fixed<31,12> Price; struct T { @key fixed<3,1> lot; \
+                     Price price; fixed<4,2> pair[2]; sequence<Price> fills; long n; };";
 
-fn ty(idl: &str) -> TypeHandle {
-    let mut types = TypeRegistry::new();
-    types.add_str("t.idl", idl).unwrap();
-    types.get("T").unwrap()
+fn parse_struct_t(idl: &str) -> TypeHandle {
+    parse_type(idl, "T")
 }
 
-/// All prices are the same double.
+/// The prices differ only in digits that a double would lose.
 fn price(i: i64) -> String {
     format!("-1234567890123456789.{i:012}")
 }
@@ -28,16 +29,18 @@ fn price(i: i64) -> String {
 /// 300 trades, one a second, the last 50 in the journal.
 fn trades() -> (tempfile::TempDir, Store) {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path());
+    let store = open_store(dir.path());
     let trade = |i: i64| {
-        let (lot, fills) = (["0.5", "-1.0"][i as usize % 2], [price(i), "1".to_owned()]);
+        let lot = ["0.5", "-1.0"][i as usize % 2];
+        let fills = [price(i), "1".to_owned()];
         let value =
             json!({ "lot": lot, "price": price(i), "pair": [0.1, -0.07], "fills": fills, "n": i });
         (NOON + i * 1000 * MS, value)
     };
+
     for range in [0..250, 250..300] {
         store.seal().unwrap();
-        publish(&store, "trades", &ty(TRADE), range.map(trade));
+        publish(&store, "trades", &parse_struct_t(TRADE), range.map(trade));
     }
     store.sync().unwrap();
     (dir, store)
@@ -49,6 +52,7 @@ fn values_sums_and_filters_are_exact() {
     let spec = Spec { tables: "trades".into(), every: Duration::from_secs(60), keep: None };
     let store = Arc::new(store);
     assert!(Builder::new(store.clone(), vec![spec]).run_once().unwrap() > 0);
+
     let cases = [
         (
             "SELECT arrow_typeof(price), lot, price, pair[1], fills[0] FROM trades WHERE n = 7",
@@ -69,6 +73,7 @@ fn values_sums_and_filters_are_exact() {
             json!([["-4.20"]]),
         ),
     ];
+
     for engine in
         [Engine::open(dir.path()).unwrap(), Engine::open(dir.path()).unwrap().by_samples()]
     {
@@ -84,11 +89,11 @@ fn values_sums_and_filters_are_exact() {
 #[test]
 fn optional_members_and_unions_are_exact() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path());
+    let store = open_store(dir.path());
     let idl = "union U switch (long) { case 1: fixed<31,12> a; }; \
                @mutable struct T { @optional fixed<31,12> x; U u; };";
     let samples = [(NOON, json!({ "x": price(1), "u": { "a": price(2) } })), (NOON + 1, json!({}))];
-    publish(&store, "t", &ty(idl), samples);
+    publish(&store, "t", &parse_struct_t(idl), samples);
     store.seal().unwrap();
     let found = rows(&Engine::open(dir.path()).unwrap(), "SELECT x, u FROM t ORDER BY time");
     let first = json!([price(1), { "$discriminator": 1, "a": price(2) }]);
@@ -98,7 +103,7 @@ fn optional_members_and_unions_are_exact() {
 #[test]
 fn a_type_that_changes_rounds_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path());
+    let store = open_store(dir.path());
     let versions = [
         ("double", json!(0.125)),
         ("fixed<31,31>", json!("1e-31")),
@@ -106,12 +111,16 @@ fn a_type_that_changes_rounds_nothing() {
         ("fixed<6,4>", json!("0.0001")),
         ("fixed<12,2>", json!("1234567890.12")),
     ];
-    for (at, (member, x)) in (0..).zip(versions) {
-        let ty = ty(&format!("struct T {{ {member} x; sequence<{member}> list; }};"));
-        publish(&store, "t", &ty, [(NOON + at, json!({ "x": x, "list": [x] }))]);
+
+    for (version, (member, x)) in (0..).zip(versions) {
+        let ty = parse_struct_t(&format!("struct T {{ {member} x; sequence<{member}> list; }};"));
+        publish(&store, "t", &ty, [(NOON + version, json!({ "x": x, "list": [x] }))]);
         store.seal().unwrap();
     }
+
     let engine = Engine::open(dir.path()).unwrap();
+
+    // A value that does not fit the decimal column `x` goes into a column for its kind.
     let tiny = format!("0.{:031}", 1);
     assert_eq!(
         rows(&engine, "SELECT x, x_decimal, x_number, list[0] FROM t ORDER BY time"),
@@ -123,6 +132,7 @@ fn a_type_that_changes_rounds_nothing() {
             ["1234567890.1200", null, null, "1234567890.1200"],
         ])
     );
+
     let sql = "SELECT sum(x), count(x), count(x_number), count(*) FILTER (WHERE x = -7) FROM t";
     assert_eq!(rows(&engine, sql), json!([["1234567883.1201", 3, 1, 1]]));
 }

@@ -1,23 +1,36 @@
 //! An aggregate over a frame equals the aggregate of that frame's rows.
+//!
+//! A frame is the set of rows that a window function sees for one row. The statements generate
+//! their own input, so the recording is empty.
 
 use serde_json::{Value as Json, json};
 use tidewire_query::{Engine, Format};
-use tidewire_store::Store;
 
-use crate::common::rows;
+use crate::common::{empty_recording, error_message, rows};
 
-fn empty() -> tempfile::TempDir {
-    let dir = tempfile::tempdir().unwrap();
-    Store::open(dir.path(), Default::default()).unwrap().close().unwrap();
-    dir
-}
-
-/// Two partitions with ties, pauses and NULLs in the key `k`. `n` numbers their rows, and `g` their peer groups.
-const ROWS: &str = "WITH r AS (SELECT value AS id, value % 2 AS p, nullif(value / 5 + value / 20 * 9, 2) AS k, \
-    CASE value WHEN 4 THEN 'NaN'::double WHEN 21 THEN 'inf'::double WHEN 30 THEN 1e17 \
-    ELSE nullif(value * 7 % 11, 3) END AS x, nullif(value * 5 % 7, 1) AS y FROM generate_series(0, 59)), \
-    t AS (SELECT *, row_number() OVER (PARTITION BY p ORDER BY k, id)::int AS n, \
-    dense_rank() OVER (PARTITION BY p ORDER BY k)::int AS g FROM r)";
+/// Defines the table `t`, whose 60 rows have these columns:
+///
+/// - `id` counts the rows, and `p` is one of two partitions.
+/// - `k` is the sort key, with ties, gaps and NULLs.
+/// - `x` and `y` are scattered values with NULLs. `x` also has NaN, infinity and a huge number,
+///   which must leave no trace once they are out of a frame.
+/// - `n` numbers the rows of a partition, and `g` its groups of equal keys.
+const ROWS: &str = "
+    WITH r AS (
+        SELECT value AS id,
+               value % 2 AS p,
+               nullif(value / 5 + value / 20 * 9, 2) AS k,
+               CASE value WHEN 4 THEN 'NaN'::double
+                          WHEN 21 THEN 'inf'::double
+                          WHEN 30 THEN 1e17
+                          ELSE nullif(value * 7 % 11, 3) END AS x,
+               nullif(value * 5 % 7, 1) AS y
+        FROM generate_series(0, 59)),
+    t AS (
+        SELECT *,
+               row_number() OVER (PARTITION BY p ORDER BY k, id)::int AS n,
+               dense_rank() OVER (PARTITION BY p ORDER BY k)::int AS g
+        FROM r)";
 
 const AGGREGATES: [&str; 18] = [
     "count(b.x)",
@@ -40,16 +53,32 @@ const AGGREGATES: [&str; 18] = [
     "count_if(b.y = 2)",
 ];
 
+/// Selects all [`AGGREGATES`] as text, in which NaN and infinity differ from NULL.
+fn aggregate_columns(over: &str) -> String {
+    let calls = AGGREGATES.iter().enumerate();
+    let calls = calls.map(|(column, call)| format!("CAST({call} {over} AS VARCHAR) AS c{column}"));
+    calls.collect::<Vec<_>>().join(", ")
+}
+
+/// Whether two text cells are equal, or are numbers that differ only by rounding.
 fn is_close(one: &Json, other: &Json) -> bool {
-    let numbers = one.as_str().zip(other.as_str());
-    let numbers = numbers.and_then(|(a, b)| a.parse::<f64>().ok().zip(b.parse::<f64>().ok()));
-    one == other || numbers.is_some_and(|(a, b)| (a - b).abs() <= 1e-9 * a.abs().max(1.0))
+    if one == other {
+        return true;
+    }
+
+    let number = |cell: &Json| cell.as_str()?.parse::<f64>().ok();
+    match (number(one), number(other)) {
+        (Some(a), Some(b)) => (a - b).abs() <= 1e-9 * a.abs().max(1.0),
+        _ => false,
+    }
 }
 
 #[test]
 fn each_frame_equals_a_join_of_its_rows() {
-    let dir = empty();
+    let dir = empty_recording();
     let engine = Engine::open(dir.path()).unwrap();
+
+    // Each frame comes with the join condition under which row `b` is in the frame of row `a`.
     let among_nulls = "OR a.k IS NULL AND b.k IS NULL";
     let frames = [
         ("k, id ROWS 2 PRECEDING", "b.n BETWEEN a.n - 2 AND a.n".to_owned()),
@@ -65,30 +94,30 @@ fn each_frame_equals_a_join_of_its_rows() {
             format!("a.k - b.k BETWEEN 1 AND 2 {among_nulls}"),
         ),
     ];
-    // As text, NaN and infinity differ from NULL.
-    let columns = |over: &str| {
-        let calls = AGGREGATES.iter().enumerate();
-        let calls = calls.map(|(at, call)| format!("CAST({call} {over} AS VARCHAR) AS c{at}"));
-        calls.collect::<Vec<_>>().join(", ")
-    };
+
     for (frame, condition) in frames {
         let sliding = format!(
-            "{ROWS} SELECT {} FROM t AS b WINDOW w AS (PARTITION BY p ORDER BY {frame}) ORDER BY id",
-            columns("OVER w")
+            "{ROWS} SELECT {} \
+             FROM t AS b WINDOW w AS (PARTITION BY p ORDER BY {frame}) ORDER BY id",
+            aggregate_columns("OVER w")
         );
-        let afresh = format!(
-            "{ROWS} SELECT {} FROM t AS a LEFT JOIN t AS b ON a.p = b.p AND ({condition}) GROUP BY a.id ORDER BY a.id",
-            columns("")
+        let joined = format!(
+            "{ROWS} SELECT {} FROM t AS a \
+             LEFT JOIN t AS b ON a.p = b.p AND ({condition}) GROUP BY a.id ORDER BY a.id",
+            aggregate_columns("")
         );
+
         let sliding = rows(&engine, &sliding);
-        let afresh = rows(&engine, &afresh);
+        let joined = rows(&engine, &joined);
+
         assert_eq!(sliding.as_array().unwrap().len(), 60);
         for row in 0..60 {
-            for (at, call) in AGGREGATES.iter().enumerate() {
-                let (found, right) = (&sliding[row][at], &afresh[row][at]);
+            for (column, call) in AGGREGATES.iter().enumerate() {
+                let found = &sliding[row][column];
+                let expected = &joined[row][column];
                 assert!(
-                    is_close(found, right),
-                    "{call} by {frame}, row {row}: {found}, not {right}"
+                    is_close(found, expected),
+                    "{call} by {frame}, row {row}: {found}, not {expected}"
                 );
             }
         }
@@ -97,28 +126,49 @@ fn each_frame_equals_a_join_of_its_rows() {
 
 #[test]
 fn frames_reach_across_batches() {
-    let dir = empty();
+    let dir = empty_recording();
     let engine = Engine::open(dir.path()).unwrap();
+
     // The partitions are 0 to 16,999 and 17,000 to 17,999.
-    let (first, last) = ("value / 17000 * 17000", "least(value / 17000 * 17000 + 16999, 17999)");
+    let first = "value / 17000 * 17000";
+    let last = "least(value / 17000 * 17000 + 16999, 17999)";
+
+    // Each frame has its first and last value, before the partition cuts them.
     for (frame, from, to) in [
         ("ROWS BETWEEN 9000 PRECEDING AND 3 FOLLOWING", "value - 9000", "value + 3"),
         ("RANGE BETWEEN 8200 FOLLOWING AND UNBOUNDED FOLLOWING", "value + 8200", "99999"),
         ("GROUPS BETWEEN UNBOUNDED PRECEDING AND 8200 PRECEDING", "0", "value - 8200"),
     ] {
-        let sql = format!(
-            "SELECT count(*), count_if(CASE WHEN a > b THEN n = 0 AND coalesce(total, low, head, tail) IS NULL \
-             ELSE n = b - a + 1 AND total = (a + b) * n / 2 AND low = a AND head = a AND tail = b AND middle = (a + b) / 2.0 END) \
-             FROM (SELECT greatest({from}, {first}) AS a, least({to}, {last}) AS b, count(*) OVER w AS n, sum(value) OVER w AS total, \
-             min(value) OVER w AS low, first_value(value) OVER w AS head, last_value(value) OVER w AS tail, median(value) OVER w AS middle \
-             FROM generate_series(0, 17999) WINDOW w AS (PARTITION BY value / 17000 ORDER BY value {frame}))"
+        let frames = format!(
+            "SELECT greatest({from}, {first}) AS lower_end,
+                    least({to}, {last}) AS upper_end,
+                    count(*) OVER w AS n,
+                    sum(value) OVER w AS total,
+                    min(value) OVER w AS low,
+                    first_value(value) OVER w AS head,
+                    last_value(value) OVER w AS tail,
+                    median(value) OVER w AS middle
+             FROM generate_series(0, 17999)
+             WINDOW w AS (PARTITION BY value / 17000 ORDER BY value {frame})"
         );
+        // A frame is empty or holds consecutive integers, so its ends determine all results.
+        let is_correct = "
+            CASE WHEN lower_end > upper_end
+            THEN n = 0 AND coalesce(total, low, head, tail) IS NULL
+            ELSE n = upper_end - lower_end + 1
+                 AND total = (lower_end + upper_end) * n / 2
+                 AND low = lower_end
+                 AND head = lower_end
+                 AND tail = upper_end
+                 AND middle = (lower_end + upper_end) / 2.0 END";
+        let sql = format!("SELECT count(*), count_if({is_correct}) FROM ({frames})");
+
         assert_eq!(rows(&engine, &sql), json!([[18000, 18000]]), "{frame}");
     }
 }
 
 /// The results of a call for the rows `i` = 1 to 5, with the given columns.
-fn results(engine: &Engine, call: &str, columns: &str) -> Json {
+fn results_for_five_rows(engine: &Engine, call: &str, columns: &str) -> Json {
     let table = format!("(SELECT i, {columns} FROM generate_series(1, 5) AS s(i))");
     let found = rows(engine, &format!("SELECT {call} FROM {table} ORDER BY i"));
     found.as_array().unwrap().iter().map(|row| row[0].clone()).collect()
@@ -126,14 +176,17 @@ fn results(engine: &Engine, call: &str, columns: &str) -> Json {
 
 #[test]
 fn known_results() {
-    let dir = empty();
+    let dir = empty_recording();
     let engine = Engine::open(dir.path()).unwrap();
+
     let spike = "[999999999.0, 1, 2, 3, 3][i] AS x";
     let gaps = "[NULL, 2, NULL, 4, 5][i] AS x";
+
     // Clocks in Berlin go forward on 29 March 2026, so that these noons are 23 hours apart.
     let noons = "to_timestamp(1774609200 + (i - 1) * 86400 - least(i / 3, 1) * 3600) AS t";
     let days = "to_date('2026-01-01') + [0, 27, 31, 32, 59][i]::int AS d";
     let cases = [
+        // A huge value costs the frames without it no precision.
         (
             "var(x) OVER (ORDER BY i ROWS BETWEEN 1 FOLLOWING AND 2 FOLLOWING)",
             spike,
@@ -144,6 +197,7 @@ fn known_results() {
             spike,
             json!([null, -1.0, 1.0, 1.0, null]),
         ),
+        // NULLs, filters and defaults, and several calls in one expression.
         ("last(i) FILTER (WHERE x < 5) OVER (ORDER BY i)", gaps, json!([null, 2, 2, 4, 4])),
         ("lag(x, 1, -i) OVER (ORDER BY i)", gaps, json!([-1, null, 2, null, 4])),
         ("lead(x, 1, -i) IGNORE NULLS OVER (ORDER BY i)", gaps, json!([2, 4, 4, 5, -5])),
@@ -162,6 +216,7 @@ fn known_results() {
             gaps,
             json!([null, "2", "2", "24", "45"]),
         ),
+        // The offset of a RANGE may be a fraction, a month or a day.
         ("count(*) OVER (ORDER BY i / 2.0 RANGE 0.5 PRECEDING)", gaps, json!([1, 2, 2, 2, 2])),
         (
             "count(*) OVER (ORDER BY d RANGE INTERVAL '1 month' PRECEDING)",
@@ -169,23 +224,27 @@ fn known_results() {
             json!([1, 2, 3, 3, 3]),
         ),
         (
-            "count(*) OVER (ORDER BY t RANGE BETWEEN INTERVAL '36 hours' PRECEDING AND INTERVAL '1 day' PRECEDING)",
+            "count(*) OVER (ORDER BY t RANGE BETWEEN INTERVAL '36 hours' PRECEDING \
+             AND INTERVAL '1 day' PRECEDING)",
             noons,
             json!([0, 1, 0, 1, 1]),
         ),
     ];
-    for (call, columns, right) in cases {
+
+    for (call, columns, expected) in cases {
         let call = call.replace("OVER w", "OVER (ORDER BY i)");
-        assert_eq!(results(&engine, &call, columns), right, "{call}");
+        assert_eq!(results_for_five_rows(&engine, &call, columns), expected, "{call}");
     }
 }
 
 #[test]
 fn a_derivative_of_groups_goes_from_row_to_row() {
-    let dir = empty();
+    let dir = empty_recording();
     let engine = Engine::open(dir.path()).unwrap();
+
     let of_groups = |frame: &str| {
-        let groups = "SELECT to_timestamp(value) AS t, max(value * value) AS x FROM generate_series(1, 3) GROUP BY 1";
+        let groups = "SELECT to_timestamp(value) AS t, max(value * value) AS x \
+                      FROM generate_series(1, 3) GROUP BY 1";
         rows(
             &engine,
             &format!("SELECT derivative(x) OVER (ORDER BY t {frame}) FROM ({groups}) ORDER BY t"),
@@ -197,8 +256,9 @@ fn a_derivative_of_groups_goes_from_row_to_row() {
 
 #[test]
 fn refusals_name_a_remedy() {
-    let dir = empty();
+    let dir = empty_recording();
     let engine = Engine::open(dir.path()).unwrap();
+
     for (call, remedy) in [
         ("ewma(i, 0.5) OVER (ORDER BY t ROWS 1 PRECEDING)", "ewma takes no frame"),
         ("sum(i) OVER (ORDER BY i::text RANGE 1 PRECEDING)", "ROWS or GROUPS"),
@@ -211,29 +271,32 @@ fn refusals_name_a_remedy() {
         ),
     ] {
         let sql = format!("SELECT {call} FROM (SELECT 1 AS i, to_timestamp(1) AS t)");
-        let error = engine.sql_blocking(&sql).unwrap_err().to_string();
+        let error = error_message(&engine, &sql);
         assert!(error.contains(remedy), "{call}: {error}");
     }
 }
 
 #[test]
 fn results_are_not_taken_to_be_sorted() {
-    let dir = empty();
+    let dir = empty_recording();
     let engine = Engine::open(dir.path()).unwrap();
+
     let sorted = |call: &str, order: &str| {
         rows(&engine, &format!("SELECT {call} AS r FROM generate_series(1, 4) ORDER BY r {order}"))
     };
     let count = "count(*) OVER (PARTITION BY value / 3 ORDER BY value ROWS 2 PRECEDING)";
     assert_eq!(sorted(count, ""), json!([[1], [1], [2], [2]]));
+
     let min = "min(value) OVER (ORDER BY value ROWS 1 PRECEDING)";
     assert_eq!(sorted(min, "DESC NULLS LAST"), json!([[3], [2], [1], [1]]));
 }
 
 #[test]
 fn memory_follows_the_frame_and_not_the_partition() {
-    let dir = empty();
+    let dir = empty_recording();
     let engine = Engine::open_within(dir.path(), 8 << 20).unwrap();
-    // 40 MB of rows.
+
+    // The partition has 40 MB of rows, and the engine may use 8 MiB.
     let run = |frame: &str| {
         let sql = format!(
             "SELECT max(length(text) + n) FROM (SELECT text, count(text) OVER (ROWS {frame}) AS n \

@@ -1,37 +1,56 @@
-//! Kill -9 while files are compacted and rollups are built: every acknowledged row and sample is there once, and rollups agree
-//! with the rows.
+//! Kill -9 while files are compacted and rollups are built: every acknowledged row and sample is
+//! there once, and rollups agree with the rows.
 //!
-//! The victim is this test binary itself, started again with a folder in its environment. `TIDEWIRE_KILLS=300` kills it more often.
+//! The victim is this test binary itself, started again with a folder in its environment.
+//! `TIDEWIRE_KILLS=300` kills it more often.
 
 use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::{self, MS, NOON, payload, sample, values};
 use serde_json::Value as Json;
 use tidewire_query::Engine;
 use tidewire_query::rollup::{Builder, Spec};
 use tidewire_skip::{ChildProgram, kill_after};
 use tidewire_store::{Kind, Store, StoreOptions, TableName, Value, verify};
 
-const DIR: &str = "TIDEWIRE_ROLLUPS_VICTIM";
-const START: &str = "TIDEWIRE_ROLLUPS_START";
+use crate::common::{MS, NOON, pump_payload, pump_values, register_pumps, sample};
 
-/// What is written together.
+const DIR_VARIABLE: &str = "TIDEWIRE_ROLLUPS_VICTIM";
+const START_VARIABLE: &str = "TIDEWIRE_ROLLUPS_START";
+
+/// So many samples, and as many rows, are acknowledged together.
 const BATCH: i64 = 50;
 
-fn builder(store: &Arc<Store>) -> Builder {
-    let wanted = Spec { tables: "*".into(), every: Duration::from_secs(1), keep: None };
-    Builder::new(store.clone(), vec![wanted])
+/// How many samples the topic `plant/pumps` has, and how many rows the table `numbers`.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct Counts {
+    samples: i64,
+    rows: i64,
 }
 
-/// Writes numbered rows and samples for ever, the rows of one site 20 s late, and prints how many are on disk.
+impl Counts {
+    fn to_text(self) -> String {
+        format!("{} {}", self.samples, self.rows)
+    }
+
+    fn parse(text: &str) -> Self {
+        let (samples, rows) = text.split_once(' ').unwrap();
+        Self { samples: samples.parse().unwrap(), rows: rows.parse().unwrap() }
+    }
+}
+
+fn rollup_builder(store: &Arc<Store>) -> Builder {
+    let spec = Spec { tables: "*".into(), every: Duration::from_secs(1), keep: None };
+    Builder::new(store.clone(), vec![spec])
+}
+
+/// Writes numbered rows and samples for ever, and prints how many are on disk.
 fn victim() {
-    let dir = std::env::var(DIR).unwrap();
-    let start = std::env::var(START).unwrap();
-    let (samples, rows) = start.split_once(' ').unwrap();
-    let (samples, rows): (i64, i64) = (samples.parse().unwrap(), rows.parse().unwrap());
+    let dir = std::env::var(DIR_VARIABLE).unwrap();
+    let mut written = Counts::parse(&std::env::var(START_VARIABLE).unwrap());
+
     // Files are small, and there are many to compact.
     let options = StoreOptions {
         segment_bytes: 16 << 10,
@@ -43,58 +62,118 @@ fn victim() {
     };
     let store = Arc::new(Store::open(&dir, options).unwrap());
     assert_eq!(store.recovery().problems, []);
-    let topic = common::register(&store, "plant/pumps", true);
-    let mut builder = builder(&store);
+
+    let topic = register_pumps(&store, "plant/pumps");
+    let mut builder = rollup_builder(&store);
     std::thread::spawn(move || {
         loop {
             builder.run_once().unwrap();
         }
     });
-    for at in (0..).step_by(BATCH as usize) {
-        for i in samples + at..samples + at + BATCH {
-            let payload = payload(&values("east", i));
+
+    loop {
+        for i in written.samples..written.samples + BATCH {
+            let payload = pump_payload(&pump_values("east", i));
             store.append(topic, &sample("east", NOON + i * 100 * MS, payload)).unwrap();
         }
-        let mut batch = store.batch();
-        let own = batch.rows(&TableName::new("numbers"));
-        let column = own.column("x", Kind::Float);
-        for i in rows + at..rows + at + BATCH {
-            let (site, late) = if i % 2 == 0 { ("oslo", 0) } else { ("bergen", 20_000 * MS) };
-            let series = own.series([("site", site)]);
-            own.set(column, Value::Float(i as f64 / 4.0));
-            own.end(series, NOON + i * 100 * MS - late);
-        }
-        store.wait(store.write(batch).unwrap()).unwrap();
+        write_rows(&store, written.rows);
         store.sync().unwrap();
-        // Past the test harness's capture: a line must be whole or absent.
+        written.samples += BATCH;
+        written.rows += BATCH;
+
+        // This bypasses the harness's capture. One write keeps the line whole or absent.
         let mut out = std::io::stdout();
-        let line = format!("acknowledged {} {}\n", samples + at + BATCH, rows + at + BATCH);
+        let line = format!("acknowledged {}\n", written.to_text());
         out.write_all(line.as_bytes()).unwrap();
         out.flush().unwrap();
     }
 }
 
-/// Runs the victim for a while; how many samples and rows it called acknowledged.
-fn kill(program: &ChildProgram, dir: &Path, from: [i64; 2], life: Duration) -> [i64; 2] {
+/// Writes a batch of rows from number `first` on. Those of one site are 20 s late.
+fn write_rows(store: &Store, first: i64) {
+    let mut batch = store.batch();
+    let table = batch.rows(&TableName::new("numbers"));
+    let column = table.column("x", Kind::Float);
+
+    for i in first..first + BATCH {
+        let (site, late) = if i % 2 == 0 { ("oslo", 0) } else { ("bergen", 20_000 * MS) };
+        let series = table.series([("site", site)]);
+        table.set(column, Value::Float(i as f64 / 4.0));
+        table.end(series, NOON + i * 100 * MS - late);
+    }
+    store.wait(store.write(batch).unwrap()).unwrap();
+}
+
+/// Kills the victim after `life`, and returns the last counts that it has acknowledged.
+fn run_victim(program: &ChildProgram, dir: &Path, from: Counts, life: Duration) -> Counts {
     let mut victim = program.command();
-    victim.env(DIR, dir).env(START, format!("{} {}", from[0], from[1]));
+    victim.env(DIR_VARIABLE, dir).env(START_VARIABLE, from.to_text());
+
     let mut reported = from;
     for line in kill_after(&mut victim, life) {
         if let Some((_, counts)) = line.rsplit_once("acknowledged ") {
-            let (samples, rows) = counts.split_once(' ').unwrap();
-            reported = [samples.parse().unwrap(), rows.parse().unwrap()];
+            reported = Counts::parse(counts);
         }
     }
+
     reported
 }
 
-/// How many numbers there are: each once, from the first one on. No rollup can compute this.
-fn count(engine: &Engine, sql: &str) -> i64 {
-    let rows: Vec<Vec<Json>> = engine.sql_blocking(sql).unwrap().rows().collect();
+/// Draws a lifetime of 50 to 449 ms from a linear congruential generator.
+fn next_lifetime(state: &mut u64) -> Duration {
+    *state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+    Duration::from_millis(50 + (*state >> 33) % 400)
+}
+
+fn stored_counts(engine: &Engine) -> Counts {
+    let tables =
+        format!("{:?}", engine.sql_blocking("SHOW TABLES").unwrap().rows().collect::<Vec<_>>());
+
+    // The victim may have died before it created a table.
+    let count = |table: &str, number: &str| {
+        if tables.contains(&format!("\"{table}\"")) {
+            count_consecutive(engine, table, number)
+        } else {
+            0
+        }
+    };
+    Counts {
+        samples: count("plant/pumps", r#""motorCurrent" + 50"#),
+        rows: count("numbers", "x * 4"),
+    }
+}
+
+/// Counts the rows of a table, and asserts that the expression `number` is 0, 1, 2 and so on, each
+/// once. No rollup can answer this query, so it reads the rows themselves.
+fn count_consecutive(engine: &Engine, table: &str, number: &str) -> i64 {
+    let sql = format!(
+        "SELECT count(*), count(DISTINCT {number}), min({number}), max({number}) FROM \"{table}\""
+    );
+    let rows: Vec<Vec<Json>> = engine.sql_blocking(&sql).unwrap().rows().collect();
     let row: Vec<i64> = rows[0].iter().map(|cell| cell.as_f64().unwrap_or(0.0) as i64).collect();
     let [count, different, least, most] = row[..] else { panic!("{row:?}") };
     assert!(count == 0 || (different, least, most) == (count, 0, count - 1), "{sql}: {row:?}");
+
     count
+}
+
+fn assert_rollups_match_rows(engine: &Engine) {
+    let query = |text: &str| -> Vec<Vec<Json>> { engine.influxql(text).unwrap().rows().collect() };
+    let functions = ["count", "min", "max", "sum", "first", "last", "sketch"];
+
+    for (table, field, tag) in [("plant/pumps", "motorCurrent", "point"), ("numbers", "x", "site")]
+    {
+        let columns = functions.map(|function| format!("\"{function}_{field}\"")).join(", ");
+        let stored =
+            query(&format!("SELECT {columns} FROM \"rollup_1s\".\"{table}\" GROUP BY {tag}"));
+
+        let calls = functions.map(|function| format!("{function}(\"{field}\")")).join(", ");
+        let computed =
+            query(&format!("SELECT {calls} FROM \"{table}\" GROUP BY time(1s), {tag} fill(none)"));
+
+        assert!(stored.len() > 40, "{table}: {stored:?}");
+        assert_eq!(stored, computed, "{table}");
+    }
 }
 
 #[test]
@@ -102,54 +181,34 @@ fn rollups_and_compaction_survive_kills_at_random_moments() {
     let program = ChildProgram::new(victim);
     let kills = std::env::var("TIDEWIRE_KILLS").map_or(12, |kills| kills.parse().unwrap());
     let dir = tempfile::tempdir().unwrap();
-    let (mut next, mut chance) = ([0, 0], 14_u64);
+    let mut stored = Counts::default();
+    let mut random_state = 14;
+
     for round in 0..kills {
-        chance =
-            chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        let reported =
-            kill(&program, dir.path(), next, Duration::from_millis(50 + (chance >> 33) % 400));
+        let reported = run_victim(&program, dir.path(), stored, next_lifetime(&mut random_state));
+
         let Ok(engine) = Engine::open(dir.path()) else {
-            assert_eq!(reported, [0, 0], "round {round}");
+            assert_eq!(reported, Counts::default(), "round {round}");
             continue;
         };
-        let tables =
-            format!("{:?}", engine.sql_blocking("SHOW TABLES").unwrap().rows().collect::<Vec<_>>());
-        let found = [
-            ("plant/pumps", r#""motorCurrent" + 50"#),
-            ("numbers", "x * 4"),
-        ]
-        .map(|(table, number)| match tables.contains(&format!("\"{table}\"")) {
-            true => count(&engine, &format!(
-                "SELECT count(*), count(DISTINCT {number}), min({number}), max({number}) FROM \"{table}\""
-            )),
-            false => 0,
-        });
+        stored = stored_counts(&engine);
         assert!(
-            found[0] >= reported[0] && found[1] >= reported[1],
-            "round {round}: {found:?} of {reported:?}"
+            stored.samples >= reported.samples && stored.rows >= reported.rows,
+            "round {round}: {stored:?} of {reported:?}"
         );
-        next = found;
     }
-    assert!(next[0] > 500 && next[1] > 500, "the victim lived long enough: {next:?}");
+
+    assert!(stored.samples > 500 && stored.rows > 500, "the victim lived long enough: {stored:?}");
 
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     assert_eq!(store.recovery().problems, []);
-    let mut builder = builder(&store);
+
+    let mut builder = rollup_builder(&store);
     while builder.run_once().unwrap() > 0 {}
     let engine = Engine::open(dir.path()).unwrap();
-    let query = |text: &str| -> Vec<Vec<Json>> { engine.influxql(text).unwrap().rows().collect() };
-    for (table, field, tag) in [("plant/pumps", "motorCurrent", "point"), ("numbers", "x", "site")]
-    {
-        let functions = ["count", "min", "max", "sum", "first", "last", "sketch"];
-        let all = |join: &dyn Fn(&str) -> String| functions.map(join).join(", ");
-        let made = all(&|function| format!("\"{function}_{field}\""));
-        let rolled = query(&format!("SELECT {made} FROM \"rollup_1s\".\"{table}\" GROUP BY {tag}"));
-        let made = all(&|function| format!("{function}(\"{field}\")"));
-        let rows =
-            query(&format!("SELECT {made} FROM \"{table}\" GROUP BY time(1s), {tag} fill(none)"));
-        assert!(rolled.len() > 40, "{table}: {rolled:?}");
-        assert_eq!(rolled, rows, "{table}");
-    }
+
+    assert_rollups_match_rows(&engine);
+
     drop((engine, builder));
     Arc::into_inner(store).unwrap().close().unwrap();
     assert_eq!(verify(dir.path(), |_| {}).unwrap().problems, []);

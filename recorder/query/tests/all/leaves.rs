@@ -1,13 +1,19 @@
 //! Results are equal, whether blocks are read as columns or sample by sample.
+//!
+//! A leaf is a primitive member of a type, which a block can store as a column. The usual engine
+//! reads these columns, and one made with `by_samples` decodes each sample. Both query a recording
+//! with mixed encodings, late and malformed samples and a changing type, and again after its files
+//! are damaged.
 
 use std::path::Path;
 
-use crate::common::{MS, NOON, open, sample};
 use serde_json::{Value as Json, json};
 use tidewire_idl::cdr::KeyReader;
 use tidewire_idl::{Encoding, InstanceState, TypeHandle, TypeRegistry, Value, encode};
 use tidewire_query::{Engine, QueryError, Table};
 use tidewire_store::{Store, TopicId, TopicMeta};
+
+use crate::common::{MS, NOON, open_store, sample};
 
 const IDL: &str = r#"
     enum Mode { STOP, GO };
@@ -24,7 +30,7 @@ const IDL: &str = r#"
     @final struct Symbol { @key string<63> point; @key string symbol; double bid; octet tail; };
 "#;
 
-fn types(idl: &str) -> TypeRegistry {
+fn parse_types(idl: &str) -> TypeRegistry {
     let mut types = TypeRegistry::new();
     types.add_str("leaves.idl", idl).unwrap();
     types
@@ -36,15 +42,15 @@ fn register(store: &Store, name: &str, ty: &TypeHandle) -> TopicId {
     store.register_topic(&meta).unwrap()
 }
 
-/// Puts samples in, each in another encoding than the one before.
-struct Writer<'s> {
+/// Appends samples in changing encodings. Every seventh has no key hash.
+struct TopicWriter<'s> {
     store: &'s Store,
     topic: TopicId,
     ty: TypeHandle,
     sent: usize,
 }
 
-impl<'s> Writer<'s> {
+impl<'s> TopicWriter<'s> {
     fn new(store: &'s Store, name: &str, ty: TypeHandle) -> Self {
         Self { store, topic: register(store, name, &ty), ty, sent: 0 }
     }
@@ -57,12 +63,12 @@ impl<'s> Writer<'s> {
         encode(&self.ty, &Value::from_json(&self.ty, value).unwrap(), encoding).unwrap()
     }
 
-    fn put(&mut self, point: &str, time: i64, value: &Json) {
+    fn append(&mut self, point: &str, time: i64, value: &Json) {
         let payload = self.payload(value);
-        self.put_bytes(point, time, payload, InstanceState::Alive);
+        self.append_payload(point, time, payload, InstanceState::Alive);
     }
 
-    fn put_bytes(&mut self, point: &str, time: i64, payload: Vec<u8>, state: InstanceState) {
+    fn append_payload(&mut self, point: &str, time: i64, payload: Vec<u8>, state: InstanceState) {
         let mut sample = sample(point, time, payload);
         sample.info.state = state;
         if let Ok(key) = KeyReader::new(&self.ty).unwrap().key_hash(&sample.payload)
@@ -74,58 +80,48 @@ impl<'s> Writer<'s> {
     }
 }
 
-fn plain(point: &str, i: i64) -> Json {
+fn plain_values(point: &str, i: i64) -> Json {
     let x = (i as f32 * 0.37).sin() * 9.81;
     json!({
-        "point": point, "x": x, "load": 1.0 / (i + 1) as f64, "small": i % 256 - 128, "raw": i % 256,
-        "lane": -i, "count": i * 100_000, "total": u64::MAX - i as u64, "on": i % 3 == 0,
-        "axis": { "x": -x, "bend": -(i % 100) }, "pair": [i, 0.1], "mode": i % 2,
-        "codes": [i], "note": format!("no. {}", i % 40), "last": i % 7,
+        "point": point,
+        "x": x,
+        "load": 1.0 / (i + 1) as f64,
+        "small": i % 256 - 128,
+        "raw": i % 256,
+        "lane": -i,
+        "count": i * 100_000,
+        "total": u64::MAX - i as u64,
+        "on": i % 3 == 0,
+        "axis": { "x": -x, "bend": -(i % 100) },
+        "pair": [i, 0.1],
+        "mode": i % 2,
+        "codes": [i],
+        "note": format!("no. {}", i % 40),
+        "last": i % 7,
     })
 }
 
 /// When sample `i` was taken: now and then late, and sometimes at the instant of another one.
-fn time(i: i64) -> i64 {
+fn irregular_time(i: i64) -> i64 {
     let late = if i % 97 == 0 { 40 } else { 0 };
     NOON + (i - late - i64::from(i % 11 == 0)) * MS
 }
 
-fn machines(store: &Store) {
-    let types = types(IDL);
+/// Records the topic `regular`, and the topic `odd` with late and malformed samples.
+fn record_machines(store: &Store) {
+    let types = parse_types(IDL);
     let ty = |name: &str| types.get(name).unwrap();
-    for (name, odd) in [("regular", false), ("odd", true)] {
-        let mut writer = Writer::new(store, name, ty("Plain"));
+
+    for (name, is_odd) in [("regular", false), ("odd", true)] {
+        let mut writer = TopicWriter::new(store, name, ty("Plain"));
         for i in 0..700 {
             for point in ["east", "west"] {
-                let at = if odd { time(i) } else { NOON + i * MS };
-                writer.put(point, at, &plain(point, i));
-                let mut payload = writer.payload(&plain(point, i));
-                match i {
-                    _ if !odd => continue,
-                    200 | 450 => {
-                        payload.truncate(25);
-                        writer.put_bytes(point, at, payload, InstanceState::Disposed);
-                    }
-                    // No sample of this type.
-                    300 => {
-                        writer.put_bytes(point, at + 1, vec![0, 1, 0, 0, 9], InstanceState::Alive)
-                    }
-                    // Claims padding that is not there.
-                    350 => {
-                        payload[3] = 3;
-                        writer.put_bytes(point, at + 1, payload, InstanceState::Alive);
-                    }
-                    // `on` is neither false nor true; the text is not terminated.
-                    400 | 500 => {
-                        let wanted = if i == 400 { [1, 0] } else { [b't', 0] };
-                        let from = payload.len().saturating_sub(if i == 400 { 60 } else { 12 });
-                        let at_byte = payload[from..].windows(2).position(|pair| pair == wanted);
-                        let at_byte = from + at_byte.unwrap_or(1);
-                        payload[at_byte] = 7;
-                        payload[at_byte + 1] = 7;
-                        writer.put_bytes(point, at + 1, payload, InstanceState::Alive);
-                    }
-                    _ => {}
+                let time = if is_odd { irregular_time(i) } else { NOON + i * MS };
+                writer.append(point, time, &plain_values(point, i));
+                // This also advances the writer's encodings, for both topics alike.
+                let payload = writer.payload(&plain_values(point, i));
+                if is_odd {
+                    append_oddity(&mut writer, i, point, time, payload);
                 }
             }
             if i % 300 == 250 {
@@ -135,25 +131,63 @@ fn machines(store: &Store) {
     }
 }
 
-fn quotes(store: &Store) {
-    let types = types(IDL);
-    let mut keyed = Writer::new(store, "keyed", types.get("Keyed").unwrap());
-    let mut symbols = Writer::new(store, "quotes", types.get("Symbol").unwrap());
+/// Follows a few of the samples with a dispose, or with a malformed copy of their payload.
+fn append_oddity(
+    writer: &mut TopicWriter<'_>,
+    i: i64,
+    point: &str,
+    time: i64,
+    mut payload: Vec<u8>,
+) {
+    match i {
+        200 | 450 => {
+            payload.truncate(25);
+            writer.append_payload(point, time, payload, InstanceState::Disposed);
+            return;
+        }
+        // This is no sample of the type.
+        300 => payload = vec![0, 1, 0, 0, 9],
+        // The header claims padding that is not there.
+        350 => payload[3] = 3,
+        // `on` is neither false nor true.
+        400 => spoil_pair(&mut payload, [1, 0], 60),
+        // The text is not terminated.
+        500 => spoil_pair(&mut payload, [b't', 0], 12),
+        _ => return,
+    }
+
+    writer.append_payload(point, time + 1, payload, InstanceState::Alive);
+}
+
+/// Overwrites `pair` within the last `tail_len` bytes, or two other bytes if it is not there.
+fn spoil_pair(payload: &mut [u8], pair: [u8; 2], tail_len: usize) {
+    let tail = payload.len().saturating_sub(tail_len);
+    let offset = payload[tail..].windows(2).position(|bytes| bytes == pair).unwrap_or(1);
+    payload[tail + offset..][..2].fill(7);
+}
+
+/// Records the topics `keyed` and `quotes`, which have several instances at each point.
+fn record_quotes(store: &Store) {
+    let types = parse_types(IDL);
+    let mut keyed = TopicWriter::new(store, "keyed", types.get("Keyed").unwrap());
+    let mut symbols = TopicWriter::new(store, "quotes", types.get("Symbol").unwrap());
+
     for i in 0..1500i64 {
         let symbol = ["AAPL", "MSFT", "ÄÖ", "", "N,V=D A"][(i * i % 5) as usize];
         let point = if i % 4 == 0 { "paris" } else { "london" };
         // All symbols at one instant, as a feed has them.
-        let at = if i > 1000 { time(i) } else { NOON + i / 5 * MS };
+        let time = if i > 1000 { irregular_time(i) } else { NOON + i / 5 * MS };
         let bid = 100.0 + (i as f64 * 0.1).cos();
-        let (side, open) = (i % 3 - 1, i % 2 == 0);
+        let side = i % 3 - 1;
+        let open = i % 2 == 0;
         let value = json!({ "point": point, "symbol": symbol, "side": side, "bid": bid,
                             "size": 0.1, "open": open });
-        keyed.put(point, at, &value);
+        keyed.append(point, time, &value);
         let value = json!({ "point": point, "symbol": symbol, "bid": bid, "tail": i % 256 });
-        symbols.put(point, at, &value);
+        symbols.append(point, time, &value);
         if i == 617 {
             let payload = symbols.payload(&value);
-            symbols.put_bytes(point, at, payload, InstanceState::Unregistered);
+            symbols.append_payload(point, time, payload, InstanceState::Unregistered);
         }
         if i == 1250 {
             store.seal().unwrap();
@@ -161,25 +195,28 @@ fn quotes(store: &Store) {
     }
 }
 
-/// A type whose members change their types, one after the other.
-fn flow(store: &Store) {
-    let all = [
+/// Records the topic `flow`, whose members change their types from one version to the next.
+fn record_flow(store: &Store) {
+    let versions = [
         "long long x; float load; boolean on; double gone; unsigned long long total; string note",
         "double x; float load; long on; unsigned long long total; string note",
         "float x; double load; long on; long long total; long note",
         "unsigned long long x; double load; boolean on; long total; string note",
     ];
-    for (members, at) in all.iter().zip(0..) {
+
+    for (members, version) in versions.iter().zip(0..) {
         let idl = format!("@final struct Flow {{ @key string<63> point; {members}; }};");
-        let mut writer = Writer::new(store, "flow", types(&idl).get("Flow").unwrap());
+        let mut writer = TopicWriter::new(store, "flow", parse_types(&idl).get("Flow").unwrap());
         for i in 0..150 {
-            let on = if at % 3 == 0 { json!(i % 2 == 0) } else { json!(i) };
-            let note = if at == 2 { json!(i) } else { json!("open") };
-            let mut value = json!({ "point": "east", "x": i, "load": 0.25, "on": on, "total": i, "note": note });
-            if at == 0 {
+            let on = if version % 3 == 0 { json!(i % 2 == 0) } else { json!(i) };
+            let note = if version == 2 { json!(i) } else { json!("open") };
+            let mut value = json!({
+                "point": "east", "x": i, "load": 0.25, "on": on, "total": i, "note": note,
+            });
+            if version == 0 {
                 value["gone"] = json!(1.5);
             }
-            writer.put("east", NOON + (at * 125 + i) * MS, &value);
+            writer.append("east", NOON + (version * 125 + i) * MS, &value);
         }
         store.seal().unwrap();
     }
@@ -209,103 +246,168 @@ fn outcome(result: Result<Table, QueryError>) -> String {
     }
 }
 
-fn compare(dir: &Path) {
-    let by_leaves = Engine::open(dir).unwrap();
-    let by_samples = Engine::open(dir).unwrap().by_samples();
-    let mut succeeded = 0;
-    let mut same = |language: &str, text: &str| {
-        let query = |engine: &Engine| match language {
-            // Whether damage behind the limit was met before the result was complete is left to chance.
-            "sql" if text.contains(" LIMIT ") => {
-                let result = engine.sql_past_damage(text);
-                result.map_or_else(|error| error.to_string(), |table| table.to_csv())
-            }
-            "sql" => outcome(engine.sql_past_damage(text)),
-            _ => outcome(engine.influxql_past_damage(text)),
-        };
-        let (found, wanted) = (query(&by_leaves), query(&by_samples));
-        assert!(found == wanted, "{text}\n{}", first_difference(&found, &wanted));
-        succeeded += usize::from(wanted.lines().count() > 4);
-    };
-    let ranges = [
-        "",
-        "WHERE time >= '2026-01-31T12:00:00.123Z' AND time < '2026-01-31T12:00:00.517Z'",
-        "WHERE time > '2026-01-31T12:00:00.25Z' AND point = 'east'",
-    ];
-    let keyed = [
-        "",
-        "WHERE symbol = 'MSFT'",
-        "WHERE point = 'london' AND time < '2026-01-31T12:00:00.15Z'",
-        "WHERE symbol != 'MSFT' AND time > '2026-01-31T12:00:00.055Z'",
-    ];
-    let plain = "x,load,small,raw,lane,count,total,\"axis.x\",\"axis.bend\",\"pair[1]\",last";
-    let topics = [
-        ("regular", plain, "\"on\", mode, codes, note", &ranges[..]),
-        ("odd", plain, "note, codes, mode, \"on\"", &ranges),
-        ("flow", "x,load,\"on\",total,note,gone", "on_boolean, note_string", &ranges),
-        ("quotes", "bid,tail", "bid", &keyed),
-        ("keyed", "bid,size", "size", &keyed),
-    ];
-    for (topic, numbers, others, conditions) in topics {
-        let every = |functions: &[&str]| {
-            let calls = numbers.split(',').flat_map(|field| {
-                functions.iter().map(move |function| format!("{function}({field})"))
-            });
-            calls.collect::<Vec<_>>().join(", ")
-        };
-        for condition in conditions {
-            let from = format!("FROM {topic} {condition}");
-            same("influxql", &format!("SELECT {numbers}, {others} {from}"));
-            same("influxql", &format!("SELECT {others} {from} ORDER BY time DESC LIMIT 9"));
-            same("influxql", &format!("SELECT {numbers} {from} GROUP BY * LIMIT 3"));
-            same("influxql", &format!("SHOW SERIES {from}"));
-            for functions in [&["min", "max", "count"][..], &["sum", "mean", "stddev"]] {
-                for group in ["", "GROUP BY *", "GROUP BY time(54ms), * fill(none)"] {
-                    same("influxql", &format!("SELECT {} {from} {group}", every(functions)));
-                }
-            }
-            for (function, field) in ["first", "last", "max"].iter().zip(numbers.split(',').cycle())
-            {
-                same("influxql", &format!("SELECT {function}({field}) {from} GROUP BY *"));
-            }
-            same(
-                "sql",
-                &format!("SELECT time, point, {numbers} {from} ORDER BY time, point, {numbers}"),
-            );
-            same("sql", &format!("SELECT time, {others} {from} ORDER BY time, {others}"));
-            let windows = "date_bin(interval '54 milliseconds', time)";
-            let least = every(&["min", "max", "count"]);
-            same(
-                "sql",
-                &format!("SELECT point, {windows}, {least} {from} GROUP BY 1, 2 ORDER BY 1, 2"),
-            );
-            same("sql", &format!("SELECT count(*), min(time), max(time) {from}"));
-        }
-        // One point is read in order, so that even sums of floating point numbers are the same.
-        for point in ["east", "london"] {
-            let from = format!("FROM {topic} WHERE point = '{point}'");
-            same("sql", &format!("SELECT {} {from}", every(&["sum", "avg"])));
-            same("sql", &format!("SELECT time, {numbers} {from} LIMIT 333"));
-        }
-    }
-    assert!(succeeded > 150, "only {succeeded} queries succeeded");
+/// A topic, and what the statements ask of it.
+struct QueriedTopic {
+    name: &'static str,
+    /// The columns that can be aggregated, with commas between them.
+    numbers: &'static str,
+    others: &'static str,
+    conditions: &'static [&'static str],
 }
 
-fn first_difference(found: &str, wanted: &str) -> String {
-    let mut lines = found.lines().zip(wanted.lines()).filter(|(a, b)| a != b);
+impl QueriedTopic {
+    /// Calls each function on each numeric column.
+    fn calls(&self, functions: &[&str]) -> String {
+        let calls = self
+            .numbers
+            .split(',')
+            .flat_map(|field| functions.iter().map(move |function| format!("{function}({field})")));
+        calls.collect::<Vec<_>>().join(", ")
+    }
+}
+
+const TIME_CONDITIONS: &[&str] = &[
+    "",
+    "WHERE time >= '2026-01-31T12:00:00.123Z' AND time < '2026-01-31T12:00:00.517Z'",
+    "WHERE time > '2026-01-31T12:00:00.25Z' AND point = 'east'",
+];
+const KEY_CONDITIONS: &[&str] = &[
+    "",
+    "WHERE symbol = 'MSFT'",
+    "WHERE point = 'london' AND time < '2026-01-31T12:00:00.15Z'",
+    "WHERE symbol != 'MSFT' AND time > '2026-01-31T12:00:00.055Z'",
+];
+const PLAIN_NUMBERS: &str =
+    "x,load,small,raw,lane,count,total,\"axis.x\",\"axis.bend\",\"pair[1]\",last";
+
+const TOPICS: [QueriedTopic; 5] = [
+    QueriedTopic {
+        name: "regular",
+        numbers: PLAIN_NUMBERS,
+        others: "\"on\", mode, codes, note",
+        conditions: TIME_CONDITIONS,
+    },
+    QueriedTopic {
+        name: "odd",
+        numbers: PLAIN_NUMBERS,
+        others: "note, codes, mode, \"on\"",
+        conditions: TIME_CONDITIONS,
+    },
+    QueriedTopic {
+        name: "flow",
+        numbers: "x,load,\"on\",total,note,gone",
+        others: "on_boolean, note_string",
+        conditions: TIME_CONDITIONS,
+    },
+    QueriedTopic { name: "quotes", numbers: "bid,tail", others: "bid", conditions: KEY_CONDITIONS },
+    QueriedTopic { name: "keyed", numbers: "bid,size", others: "size", conditions: KEY_CONDITIONS },
+];
+
+/// Runs each statement on both engines, and asserts that the outcomes are equal.
+struct Comparison {
+    by_leaves: Engine,
+    by_samples: Engine,
+    /// Counts the outcomes with rows, since equal errors alone would prove little.
+    succeeded: usize,
+}
+
+impl Comparison {
+    fn assert_same(&mut self, text: &str, query: impl Fn(&Engine) -> String) {
+        let found = query(&self.by_leaves);
+        let expected = query(&self.by_samples);
+        assert!(found == expected, "{text}\n{}", first_difference(&found, &expected));
+        self.succeeded += usize::from(expected.lines().count() > 4);
+    }
+
+    fn influxql(&mut self, text: &str) {
+        self.assert_same(text, |engine| outcome(engine.influxql_past_damage(text)));
+    }
+
+    fn sql(&mut self, text: &str) {
+        self.assert_same(text, |engine| {
+            let result = engine.sql_past_damage(text);
+            if text.contains(" LIMIT ") {
+                // It is left to chance whether damage behind the limit is met and reported.
+                result.map_or_else(|error| error.to_string(), |table| table.to_csv())
+            } else {
+                outcome(result)
+            }
+        });
+    }
+
+    fn check_influxql(&mut self, topic: &QueriedTopic, from: &str) {
+        let QueriedTopic { numbers, others, .. } = topic;
+        self.influxql(&format!("SELECT {numbers}, {others} {from}"));
+        self.influxql(&format!("SELECT {others} {from} ORDER BY time DESC LIMIT 9"));
+        self.influxql(&format!("SELECT {numbers} {from} GROUP BY * LIMIT 3"));
+        self.influxql(&format!("SHOW SERIES {from}"));
+
+        for functions in [&["min", "max", "count"][..], &["sum", "mean", "stddev"]] {
+            for group in ["", "GROUP BY *", "GROUP BY time(54ms), * fill(none)"] {
+                self.influxql(&format!("SELECT {} {from} {group}", topic.calls(functions)));
+            }
+        }
+        for (function, field) in ["first", "last", "max"].iter().zip(numbers.split(',').cycle()) {
+            self.influxql(&format!("SELECT {function}({field}) {from} GROUP BY *"));
+        }
+    }
+
+    fn check_sql(&mut self, topic: &QueriedTopic, from: &str) {
+        let QueriedTopic { numbers, others, .. } = topic;
+        self.sql(&format!("SELECT time, point, {numbers} {from} ORDER BY time, point, {numbers}"));
+        self.sql(&format!("SELECT time, {others} {from} ORDER BY time, {others}"));
+
+        let windows = "date_bin(interval '54 milliseconds', time)";
+        let calls = topic.calls(&["min", "max", "count"]);
+        self.sql(&format!("SELECT point, {windows}, {calls} {from} GROUP BY 1, 2 ORDER BY 1, 2"));
+        self.sql(&format!("SELECT count(*), min(time), max(time) {from}"));
+    }
+
+    /// One point is read in order, so that even sums of floating point numbers are the same.
+    fn check_single_points(&mut self, topic: &QueriedTopic) {
+        let QueriedTopic { name, numbers, .. } = topic;
+        for point in ["east", "london"] {
+            let from = format!("FROM {name} WHERE point = '{point}'");
+            self.sql(&format!("SELECT {} {from}", topic.calls(&["sum", "avg"])));
+            self.sql(&format!("SELECT time, {numbers} {from} LIMIT 333"));
+        }
+    }
+}
+
+fn assert_engines_agree(dir: &Path) {
+    let by_leaves = Engine::open(dir).unwrap();
+    let by_samples = Engine::open(dir).unwrap().by_samples();
+    let mut comparison = Comparison { by_leaves, by_samples, succeeded: 0 };
+
+    for topic in &TOPICS {
+        for condition in topic.conditions {
+            let from = format!("FROM {} {condition}", topic.name);
+            comparison.check_influxql(topic, &from);
+            comparison.check_sql(topic, &from);
+        }
+        comparison.check_single_points(topic);
+    }
+
+    assert!(comparison.succeeded > 150, "only {} queries succeeded", comparison.succeeded);
+}
+
+fn first_difference(found: &str, expected: &str) -> String {
+    let mut lines = found.lines().zip(expected.lines()).filter(|(a, b)| a != b);
     lines.next().map_or("one is longer".into(), |(a, b)| format!("{a:.300}\nfor\n{b:.300}"))
 }
 
 #[test]
 fn leaves_and_samples_give_the_same_results() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path());
-    machines(&store);
-    quotes(&store);
-    flow(&store);
+    let store = open_store(dir.path());
+    record_machines(&store);
+    record_quotes(&store);
+    record_flow(&store);
     store.sync().unwrap();
     store.abandon();
-    compare(dir.path());
+
+    assert_engines_agree(dir.path());
+
     damage(dir.path());
-    compare(dir.path());
+    assert_engines_agree(dir.path());
 }

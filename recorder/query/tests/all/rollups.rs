@@ -1,35 +1,46 @@
 //! Rollups give the results of the raw rows, also after these have expired.
-
-use crate::common;
+//!
+//! A rollup is a table with the aggregates of each window of another table, and queries use it on
+//! their own. The tests note results from the raw rows, build rollups, and then imitate expiry:
+//! they mark the rollups as `fixed` up to a time, and delete rows before it.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value as Json;
-use tidewire_query::Engine;
 use tidewire_query::rollup::{Builder, Spec};
+use tidewire_query::{Engine, Table};
 use tidewire_store::{Kind, Rollup, Store, StoreOptions, TableName, Value};
 
-const SECOND: i64 = 1_000_000_000;
+use crate::common::{
+    SECOND, open_store, parse_type, publish, record_pumps, register_pumps, run_sql,
+};
+
 const MINUTE: i64 = 60 * SECOND;
+const ALL_TIMES: std::ops::RangeInclusive<i64> = i64::MIN..=i64::MAX;
+
+type Rows = Vec<Vec<Json>>;
 
 /// The beginning of an hour some hours ago.
-fn begin() -> i64 {
+fn hours_ago() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos() as i64;
     now / (60 * MINUTE) * (60 * MINUTE) - 300 * MINUTE
 }
 
-/// Rows of two pumps, one every 7 s; of one of them no pressure is known.
-fn write(store: &Store, from: i64, until: i64, add: f64) {
+/// Writes a row to `pump` every 7 s for two sites. Only Oslo has the pressure `bar`. `offset` is
+/// added to the temperature.
+fn write_rows(store: &Store, from: i64, until: i64, offset: f64) {
     let mut batch = store.batch();
     let rows = batch.rows(&TableName::new("pump"));
-    let (celsius, bar) = (rows.column("celsius", Kind::Float), rows.column("bar", Kind::Integer));
+    let celsius = rows.column("celsius", Kind::Float);
+    let bar = rows.column("bar", Kind::Integer);
+
     for site in ["oslo", "bergen"] {
         let series = rows.series([("site", site)]);
         let mut time = from;
         while time < until {
             let number = time / SECOND % 1009;
-            rows.set(celsius, Value::Float(number as f64 / 4.0 + add));
+            rows.set(celsius, Value::Float(number as f64 / 4.0 + offset));
             if site == "oslo" {
                 rows.set(bar, Value::Integer(number % 13));
             }
@@ -40,13 +51,57 @@ fn write(store: &Store, from: i64, until: i64, add: f64) {
     store.wait(store.write(batch).unwrap()).unwrap();
 }
 
-fn rollup_spec(every: u64) -> Spec {
-    Spec { tables: "pu*".into(), every: Duration::from_secs(every), keep: None }
+fn rollup_spec(window_seconds: u64) -> Spec {
+    Spec { tables: "pu*".into(), every: Duration::from_secs(window_seconds), keep: None }
 }
 
-fn query(engine: &Engine, sql: &str) -> Vec<Vec<Json>> {
-    let table = engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
-    table.rows().collect()
+/// Writes rows of so many minutes, and returns the time of the first.
+fn write_minutes(store: &Store, minutes: i64) -> i64 {
+    let begin = hours_ago();
+    write_rows(store, begin, begin + minutes * MINUTE, 0.0);
+    begin
+}
+
+/// Tells the rollups that rows before `until` may have expired.
+fn fix_rollups(store: &Store, until: i64) {
+    let fixed = store.rollups().into_iter().map(|rollup| Rollup { fixed: until, ..rollup });
+    store.set_rollups(fixed.collect()).unwrap();
+}
+
+/// Deletes the rows of `pump` up to and including the time `last`.
+fn delete_rows_through(store: &Store, last: i64) {
+    let pump = TableName::new("pump");
+    let series = store.tables().view(&pump, &ALL_TIMES).unwrap().unwrap().series_in(&ALL_TIMES);
+    store.delete(&pump, &series, &(i64::MIN..=last)).unwrap();
+}
+
+fn query(engine: &Engine, sql: &str) -> Rows {
+    run_sql(engine, sql).rows().collect()
+}
+
+fn explain(engine: &Engine, sql: &str) -> String {
+    format!("{:?}", query(engine, &format!("EXPLAIN {sql}")))
+}
+
+/// The rows of a result, and its notes in one text.
+#[derive(Debug)]
+struct Answer {
+    rows: Rows,
+    notes: String,
+}
+
+impl Answer {
+    fn new(table: &Table) -> Self {
+        Self { rows: table.rows().collect(), notes: table.notes().join("; ") }
+    }
+
+    fn of_sql(engine: &Engine, sql: &str) -> Self {
+        Self::new(&run_sql(engine, sql))
+    }
+
+    fn of_influxql(engine: &Engine, text: &str) -> Self {
+        Self::new(&engine.influxql(text).unwrap())
+    }
 }
 
 /// Whether two results are equal, with `is_close` for their numbers.
@@ -58,219 +113,283 @@ fn equal_by(one: &[Vec<Json>], other: &[Vec<Json>], is_close: fn(f64, f64) -> bo
 }
 
 /// Equal but for the order in which numbers were added.
-fn same(one: &[Vec<Json>], other: &[Vec<Json>]) -> bool {
+fn is_same(one: &[Vec<Json>], other: &[Vec<Json>]) -> bool {
     equal_by(one, other, |a, b| (a - b).abs() <= 1e-9 * a.abs().max(1.0))
+}
+
+/// Within one percent, the accuracy of percentiles from rollups.
+fn is_near(one: &[Vec<Json>], other: &[Vec<Json>]) -> bool {
+    equal_by(one, other, |a, b| (a - b).abs() <= 0.010_001 * b.abs())
+}
+
+#[track_caller]
+fn assert_all_same(found: &[Rows], expected: &[Rows]) {
+    for (found, expected) in found.iter().zip(expected) {
+        assert!(is_same(found, expected), "{found:?}\n{expected:?}");
+    }
+}
+
+/// Statements that a rollup of five minutes can answer.
+fn aggregate_statements(begin: i64) -> [String; 4] {
+    let just_after = |minute: i64| format!("to_timestamp_nanos({})", begin + minute * MINUTE + 11);
+    [
+        "SELECT date_bin(INTERVAL '10 minutes', time) AS t, site, avg(celsius), \
+         count(bar), max(bar) FROM pump GROUP BY t, site ORDER BY t, site"
+            .to_owned(),
+        "SELECT count(celsius) AS n, sum(bar), min(celsius), avg(bar) FROM pump".to_owned(),
+        format!(
+            "SELECT site, sum(celsius) \
+             FROM pump AS p WHERE time > {} AND time < {} GROUP BY site ORDER BY site",
+            just_after(13),
+            just_after(71)
+        ),
+        "SELECT date_trunc('hour', time) AS t, max(celsius) \
+         FROM pump WHERE site = 'oslo' GROUP BY t ORDER BY t"
+            .to_owned(),
+    ]
+}
+
+const INFLUXQL_AGGREGATES: [&str; 3] = [
+    "SELECT mean(celsius), count(bar), max(bar) FROM pump GROUP BY time(10m), site fill(none)",
+    "SELECT max(celsius) FROM pump",
+    "SELECT sum(bar), min(celsius) FROM pump WHERE site = 'oslo' GROUP BY time(1h) fill(none)",
+];
+
+// These are the positions in `aggregate_results` of the two results that expiry changes.
+const RANGE_THAT_CUTS_WINDOWS: usize = 2;
+const MAXIMUM_WITH_ITS_TIME: usize = 5;
+
+fn aggregate_results(engine: &Engine, begin: i64) -> Vec<Rows> {
+    let of_sql = aggregate_statements(begin).map(|sql| query(engine, &sql));
+    let of_influxql = INFLUXQL_AGGREGATES.map(|text| Answer::of_influxql(engine, text).rows);
+    of_sql.into_iter().chain(of_influxql).collect()
 }
 
 #[test]
 fn results_equal_those_of_the_raw_rows() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
-    let begin = begin();
-    write(&store, begin, begin + 120 * MINUTE, 0.0);
+    let begin = write_minutes(&store, 120);
     let engine = Engine::open(dir.path()).unwrap();
-    let at = |minute: i64| format!("to_timestamp_nanos({})", begin + minute * MINUTE + 11);
-    let queries = [
-        "SELECT date_bin(INTERVAL '10 minutes', time) AS t, site, avg(celsius), count(bar), max(bar) FROM pump GROUP BY t, site ORDER BY t, site".to_owned(),
-        "SELECT count(celsius) AS n, sum(bar), min(celsius), avg(bar) FROM pump".to_owned(),
-        format!("SELECT site, sum(celsius) FROM pump AS p WHERE time > {} AND time < {} GROUP BY site ORDER BY site", at(13), at(71)),
-        "SELECT date_trunc('hour', time) AS t, max(celsius) FROM pump WHERE site = 'oslo' GROUP BY t ORDER BY t".to_owned(),
-    ];
-    let influx = [
-        "SELECT mean(celsius), count(bar), max(bar) FROM pump GROUP BY time(10m), site fill(none)",
-        "SELECT max(celsius) FROM pump",
-        "SELECT sum(bar), min(celsius) FROM pump WHERE site = 'oslo' GROUP BY time(1h) fill(none)",
-    ];
-    let all = |engine: &Engine| -> Vec<Vec<Vec<Json>>> {
-        let sql = queries.iter().map(|sql| query(engine, sql));
-        let influx = influx.iter().map(|text| engine.influxql(text).unwrap().rows().collect());
-        sql.chain(influx).collect()
-    };
-    let plain = all(&engine);
+
+    let raw = aggregate_results(&engine, begin);
+
+    // Each of the two sites has 120 windows of one minute, and 24 of five.
     let mut builder = Builder::new(store.clone(), vec![rollup_spec(60), rollup_spec(300)]);
     assert_eq!(builder.run_once().unwrap(), 2 * 120 + 2 * 24);
     assert_eq!(builder.run_once().unwrap(), 0);
-    let explain = |sql: &str| {
-        query(&engine, &format!("EXPLAIN {sql}"))
-            .concat()
-            .iter()
-            .map(Json::to_string)
-            .collect::<String>()
-    };
-    for sql in &queries {
-        assert!(explain(sql).contains("rollup_5m.pump"), "{sql}\n{}", explain(sql));
+
+    for sql in aggregate_statements(begin) {
+        let plan = explain(&engine, &sql);
+        assert!(plan.contains("rollup_5m.pump"), "{sql}\n{plan}");
     }
-    for (with, without) in all(&engine).iter().zip(&plain) {
-        assert!(same(with, without), "{with:?}\n{without:?}");
-    }
+
+    assert_all_same(&aggregate_results(&engine, begin), &raw);
+
     // Windows that do not fit, and single rows, are read as they are.
     for sql in [
         "SELECT date_bin(INTERVAL '90 seconds', time) AS t, max(bar) FROM pump GROUP BY t",
         "SELECT celsius FROM pump",
         "SELECT max(bar) FROM pump WHERE celsius > 3",
     ] {
-        assert!(!explain(sql).contains("rollup"), "{sql}");
+        assert!(!explain(&engine, sql).contains("rollup"), "{sql}");
     }
 
     // Late rows count at once, and are in the rollups after the next turn.
-    write(&store, begin + 30 * MINUTE, begin + 31 * MINUTE, 1000.0);
-    let late = all(&engine);
-    assert!(!same(&late[0], &plain[0]));
+    write_rows(&store, begin + 30 * MINUTE, begin + 31 * MINUTE, 1000.0);
+    let late = aggregate_results(&engine, begin);
+    assert!(!is_same(&late[0], &raw[0]));
     assert_eq!(builder.run_once().unwrap(), 2 * 2);
-    for (with, without) in all(&engine).iter().zip(&late) {
-        assert!(same(with, without), "{with:?}\n{without:?}");
-    }
+    assert_all_same(&aggregate_results(&engine, begin), &late);
 
     // The rows expire, and the results stay.
     drop(builder);
-    let earlier = store.rollups();
-    let fixed = earlier.iter().map(|own| Rollup { fixed: begin + 120 * MINUTE, ..own.clone() });
-    store.set_rollups(fixed.collect()).unwrap();
-    let view =
-        store.tables().view(&TableName::new("pump"), &(i64::MIN..=i64::MAX)).unwrap().unwrap();
-    let series = view.series_in(&(i64::MIN..=i64::MAX));
-    store.delete(&TableName::new("pump"), &series, &(i64::MIN..=begin + 119 * MINUTE)).unwrap();
-    let now = all(&engine);
-    for at in [0, 1, 3, 4, 6] {
-        assert!(same(&now[at], &late[at]), "{at}: {:?}\n{:?}", now[at], late[at]);
+    fix_rollups(&store, begin + 120 * MINUTE);
+    delete_rows_through(&store, begin + 119 * MINUTE);
+
+    for (index, (found, expected)) in
+        aggregate_results(&engine, begin).iter().zip(&late).enumerate()
+    {
+        match index {
+            RANGE_THAT_CUTS_WINDOWS => {}
+            // The value stays, but of its time only the window is known.
+            MAXIMUM_WITH_ITS_TIME => assert_eq!(found[0][1], expected[0][1]),
+            _ => assert!(is_same(found, expected), "{index}: {found:?}\n{expected:?}"),
+        }
     }
-    // Of the greatest value only the window is known.
-    assert_eq!(now[5][0][1], late[5][0][1]);
 }
 
-/// Within one percent, the accuracy of percentiles from rollups.
-fn near(one: &[Vec<Json>], other: &[Vec<Json>]) -> bool {
-    equal_by(one, other, |a, b| (a - b).abs() <= 0.010_001 * b.abs())
+/// The first statement has windows and the second one has none, as in the two lists below.
+const EXACT_PERCENTILES: [&str; 2] = [
+    "SELECT date_bin(INTERVAL '10 minutes', time) AS t, site, median(celsius), \
+     percentile_cont(0.95) WITHIN GROUP (ORDER BY bar), avg(celsius) \
+     FROM pump GROUP BY t, site ORDER BY t, site",
+    "SELECT percentile_cont(0.3) WITHIN GROUP (ORDER BY celsius DESC) AS p FROM pump",
+];
+const APPROXIMATE_PERCENTILES: [&str; 2] = [
+    "SELECT date_bin(INTERVAL '10 minutes', time) AS t, site, approx_median(celsius), \
+     approx_percentile_cont(0.95) WITHIN GROUP (ORDER BY bar), avg(celsius) \
+     FROM pump GROUP BY t, site ORDER BY t, site",
+    "SELECT approx_percentile_cont(0.3) WITHIN GROUP (ORDER BY celsius DESC) AS p FROM pump",
+];
+const INFLUXQL_PERCENTILES: [&str; 2] = [
+    "SELECT median(celsius), percentile(bar, 95), max(bar) \
+     FROM pump GROUP BY time(10m), site fill(none)",
+    "SELECT percentile(celsius, 30) FROM pump GROUP BY site",
+];
+const MEDIAN_BESIDE_OTHERS: &str = "SELECT date_trunc('hour',
+                                    time AT TIME ZONE 'Asia/Kolkata') AS t, site,
+                                    median(celsius), first_value(celsius ORDER BY time),
+                                    last_value(celsius ORDER BY time), count(*)
+                                    FROM pump GROUP BY t, site ORDER BY t, site";
+
+/// Two sites have twelve windows of ten minutes each.
+const WINDOWED_ROWS: usize = 24;
+
+/// The results of the statements above while all rows are there.
+struct ExactResults {
+    sql: [Rows; 2],
+    beside_others: Rows,
+    influxql: [Answer; 2],
 }
 
 #[test]
 fn percentiles_stay_exact_until_the_rows_expire() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
-    let begin = begin();
-    write(&store, begin, begin + 120 * MINUTE, 0.0);
+    let begin = write_minutes(&store, 120);
     let engine = Engine::open(dir.path()).unwrap();
+
     let mut builder = Builder::new(store.clone(), vec![rollup_spec(60)]);
     builder.run_once().unwrap();
+
     // A late row changes them, too.
-    write(&store, begin + 5 * MINUTE, begin + 6 * MINUTE, -700.0);
+    write_rows(&store, begin + 5 * MINUTE, begin + 6 * MINUTE, -700.0);
     assert_eq!(builder.run_once().unwrap(), 2);
-    let by = "FROM pump GROUP BY t, site ORDER BY t, site";
-    let times = "SELECT date_bin(INTERVAL '10 minutes', time) AS t, site";
-    let exact = [
-        format!(
-            "{times}, median(celsius), percentile_cont(0.95) WITHIN GROUP (ORDER BY bar), avg(celsius) {by}"
-        ),
-        "SELECT percentile_cont(0.3) WITHIN GROUP (ORDER BY celsius DESC) AS p FROM pump"
-            .to_owned(),
-    ];
-    let approximate = [
-        format!(
-            "{times}, approx_median(celsius), approx_percentile_cont(0.95) WITHIN GROUP (ORDER BY bar), avg(celsius) {by}"
-        ),
-        "SELECT approx_percentile_cont(0.3) WITHIN GROUP (ORDER BY celsius DESC) AS p FROM pump"
-            .to_owned(),
-    ];
-    let influx = [
-        "SELECT median(celsius), percentile(bar, 95), max(bar) FROM pump GROUP BY time(10m), site fill(none)",
-        "SELECT percentile(celsius, 30) FROM pump GROUP BY site",
-    ];
-    let influxql = |text: &str| {
-        let table = engine.influxql(text).unwrap();
-        (table.rows().collect::<Vec<_>>(), table.notes().join("; "))
+
+    let exact = ExactResults {
+        sql: EXACT_PERCENTILES.map(|sql| query(&engine, sql)),
+        beside_others: query(&engine, MEDIAN_BESIDE_OTHERS),
+        influxql: INFLUXQL_PERCENTILES.map(|text| Answer::of_influxql(&engine, text)),
     };
-    let explain = |sql: &str| format!("{:?}", query(&engine, &format!("EXPLAIN {sql}")));
-    let plain: Vec<_> = exact.iter().map(|sql| query(&engine, sql)).collect();
-    let beside = "SELECT date_trunc('hour', time AT TIME ZONE 'Asia/Kolkata') AS t, site, median(celsius), first_value(celsius ORDER BY time),
-        last_value(celsius ORDER BY time), count(*) FROM pump GROUP BY t, site ORDER BY t, site";
-    let plain_beside = query(&engine, beside);
-    let earlier: Vec<_> = influx.iter().map(|text| influxql(text)).collect();
-    assert!(earlier.iter().all(|(_, notes)| notes.is_empty()), "{earlier:?}");
-    for ((exact, approximate), plain) in exact.iter().zip(&approximate).zip(&plain) {
-        assert!(!explain(exact).contains("rollup"), "{}", explain(exact));
-        assert!(explain(approximate).contains("approx_percentile_of_rollup"), "{approximate}");
-        let found = query(&engine, approximate);
-        assert!(near(&found, plain), "{found:?}\n{plain:?}");
-    }
+    assert!(exact.influxql.iter().all(|answer| answer.notes.is_empty()), "{:?}", exact.influxql);
+    assert_only_approximations_use_the_rollup(&engine, &exact);
 
     // The rows of the first hour expire; those of the second might have.
     drop(builder);
-    let told_before = store.rollups();
-    let all = told_before.iter().map(|own| Rollup { fixed: begin + 120 * MINUTE, ..own.clone() });
-    store.set_rollups(all.collect()).unwrap();
-    let (name, every) = (TableName::new("pump"), i64::MIN..=i64::MAX);
-    let series = store.tables().view(&name, &every).unwrap().unwrap().series_in(&every);
-    store.delete(&name, &series, &(i64::MIN..=begin + 60 * MINUTE - 1)).unwrap();
-    for (sql, plain) in exact.iter().zip(&plain) {
-        let table = engine.sql_blocking(sql).unwrap();
-        assert!(table.notes().join("; ").contains("within 1 %"), "{:?}", table.notes());
-        let found: Vec<Vec<Json>> = table.rows().collect();
-        assert!(near(&found, plain), "{found:?}\n{plain:?}");
-        assert!(explain(sql).contains("approx_percentile_of_rollup"), "{}", explain(sql));
-        if plain.len() == 24 {
-            assert!(same(&found[12..], &plain[12..]), "{found:?}\n{plain:?}");
-        }
+    fix_rollups(&store, begin + 120 * MINUTE);
+    delete_rows_through(&store, begin + 60 * MINUTE - 1);
+    assert_sql_estimates_the_first_hour(&engine, &exact);
+    assert_influxql_estimates_the_first_hour(&engine, &exact);
+
+    // Earlier releases built rollups without the sketches that percentiles come from.
+    let old = store
+        .rollups()
+        .into_iter()
+        .map(|rollup| Rollup { sketched: begin + 120 * MINUTE, ..rollup });
+    store.set_rollups(old.collect()).unwrap();
+    assert_missing_sketches_get_a_note(&engine, &exact);
+}
+
+fn assert_only_approximations_use_the_rollup(engine: &Engine, exact: &ExactResults) {
+    for (index, expected) in exact.sql.iter().enumerate() {
+        let plan = explain(engine, EXACT_PERCENTILES[index]);
+        assert!(!plan.contains("rollup"), "{plan}");
+
+        let sql = APPROXIMATE_PERCENTILES[index];
+        assert!(explain(engine, sql).contains("approx_percentile_of_rollup"), "{sql}");
+        let found = query(engine, sql);
+        assert!(is_near(&found, expected), "{found:?}\n{expected:?}");
     }
-    let found = query(&engine, beside);
-    assert!(near(&found, &plain_beside), "{found:?}\n{plain_beside:?}");
-    for (text, (plain, _)) in influx.iter().zip(&earlier) {
-        let (found, notes) = influxql(text);
+}
+
+fn assert_sql_estimates_the_first_hour(engine: &Engine, exact: &ExactResults) {
+    for (sql, raw) in EXACT_PERCENTILES.iter().zip(&exact.sql) {
+        let Answer { rows: found, notes } = Answer::of_sql(engine, sql);
         assert!(notes.contains("within 1 %"), "{notes}");
-        let values = |rows: &[Vec<Json>]| -> Vec<Vec<Json>> {
-            // A percentile without windows has no row, and so no time of its own.
-            let skip = if plain.len() == 24 { 0 } else { 2 };
-            rows.iter().map(|row| row[skip..].to_vec()).collect()
-        };
-        assert!(near(&values(&found), &values(plain)), "{text}\n{found:?}\n{plain:?}");
-        if plain.len() == 24 {
-            assert_eq!(found[6..12], plain[6..12]);
+        assert!(is_near(&found, raw), "{found:?}\n{raw:?}");
+
+        let plan = explain(engine, sql);
+        assert!(plan.contains("approx_percentile_of_rollup"), "{plan}");
+        if raw.len() == WINDOWED_ROWS {
+            // The second hour is still exact.
+            assert!(is_same(&found[12..], &raw[12..]), "{found:?}\n{raw:?}");
         }
     }
 
-    // Earlier releases built rollups without sketches. That gives a warning, and other functions still work.
-    let old =
-        store.rollups().into_iter().map(|own| Rollup { sketched: begin + 120 * MINUTE, ..own });
-    store.set_rollups(old.collect()).unwrap();
-    let table = engine.sql_blocking(&exact[0]).unwrap();
-    assert!(table.notes().join("; ").contains("made without"), "{:?}", table.notes());
-    let found: Vec<Vec<Json>> = table.rows().collect();
-    assert!(near(&found, &plain[0]), "{found:?}");
-    let without = "SELECT approx_percentile_of_rollup(min_celsius, max_celsius, NULL, 0.5) FROM tidewire.rollup_1m.pump";
-    assert_eq!(query(&engine, without), [[Json::Null]]);
-    let (found, notes) = influxql(influx[0]);
+    let found = query(engine, MEDIAN_BESIDE_OTHERS);
+    assert!(is_near(&found, &exact.beside_others), "{found:?}\n{:?}", exact.beside_others);
+}
+
+fn assert_influxql_estimates_the_first_hour(engine: &Engine, exact: &ExactResults) {
+    for (text, Answer { rows: raw, .. }) in INFLUXQL_PERCENTILES.iter().zip(&exact.influxql) {
+        let Answer { rows: found, notes } = Answer::of_influxql(engine, text);
+        assert!(notes.contains("within 1 %"), "{notes}");
+
+        // A percentile without windows has no row, and so no time of its own.
+        let has_windows = raw.len() == WINDOWED_ROWS;
+        let skip = if has_windows { 0 } else { 2 };
+        let values =
+            |rows: &Rows| -> Rows { rows.iter().map(|row| row[skip..].to_vec()).collect() };
+        assert!(is_near(&values(&found), &values(raw)), "{text}\n{found:?}\n{raw:?}");
+        if has_windows {
+            // The first site's second hour is still exact.
+            assert_eq!(found[6..12], raw[6..12]);
+        }
+    }
+}
+
+fn assert_missing_sketches_get_a_note(engine: &Engine, exact: &ExactResults) {
+    let Answer { rows: found, notes } = Answer::of_sql(engine, EXACT_PERCENTILES[0]);
     assert!(notes.contains("made without"), "{notes}");
+    assert!(is_near(&found, &exact.sql[0]), "{found:?}");
+
+    let without = "SELECT approx_percentile_of_rollup(min_celsius, max_celsius, NULL, 0.5) \
+                   FROM tidewire.rollup_1m.pump";
+    assert_eq!(query(engine, without), [[Json::Null]]);
+
+    let Answer { rows: found, notes } = Answer::of_influxql(engine, INFLUXQL_PERCENTILES[0]);
+    assert!(notes.contains("made without"), "{notes}");
+
+    // The other functions of the statement still work.
     let greatest = |rows: &[Vec<Json>]| -> Vec<Json> {
         rows.iter().filter_map(|row| row.last().filter(|max| !max.is_null())).cloned().collect()
     };
-    assert_eq!(greatest(&found), greatest(&earlier[0].0));
+    assert_eq!(greatest(&found), greatest(&exact.influxql[0].rows));
 }
 
 #[test]
 fn topics_have_rollups_of_each_instance() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Arc::new(common::open(dir.path()));
-    let topic = common::register(&store, "plant/pumps", true);
+    let store = Arc::new(open_store(dir.path()));
+    let topic = register_pumps(&store, "plant/pumps");
+
     // The first are in a file, the others in the journal.
-    common::record(&store, topic, &["east", "west"], 0..1500);
+    record_pumps(&store, topic, &["east", "west"], 0..1500);
     store.seal().unwrap();
-    common::record(&store, topic, &["east", "west"], 1500..4000);
+    record_pumps(&store, topic, &["east", "west"], 1500..4000);
     store.sync().unwrap();
     let engine = Engine::open(dir.path()).unwrap();
-    let sql = r#"SELECT date_bin(INTERVAL '2 seconds', time) AS t, point, avg("motorCurrent"), max("accel.x"), count("position[1]")
-        FROM "plant/pumps" GROUP BY t, point ORDER BY t, point"#;
-    let influx = r#"SELECT mean("motorCurrent"), min("accel.x") FROM "plant/pumps" GROUP BY time(2s), point fill(none)"#;
-    let all = || (query(&engine, sql), engine.influxql(influx).unwrap().rows().collect::<Vec<_>>());
-    let plain = all();
+
+    let sql = r#"SELECT date_bin(INTERVAL '2 seconds', time) AS t, point,
+                 avg("motorCurrent"), max("accel.x"), count("position[1]")
+                 FROM "plant/pumps" GROUP BY t, point ORDER BY t, point"#;
+    let influx = r#"SELECT mean("motorCurrent"), min("accel.x")
+                    FROM "plant/pumps" GROUP BY time(2s), point fill(none)"#;
+    let results = || [query(&engine, sql), Answer::of_influxql(&engine, influx).rows];
+    let raw = results();
+
+    // Each of the two instances has four windows of a second.
     let rollup_spec = Spec { tables: "plant/*".into(), ..rollup_spec(1) };
     let mut builder = Builder::new(store.clone(), vec![rollup_spec]);
     assert_eq!(builder.run_once().unwrap(), 2 * 4);
-    let plan = format!("{:?}", query(&engine, &format!("EXPLAIN {sql}")));
+
+    let plan = explain(&engine, sql);
     assert!(plan.contains("rollup_1s.plant/pumps"), "{plan}");
-    let rolled = all();
-    assert!(same(&rolled.0, &plain.0), "{rolled:?}\n{plain:?}");
-    assert!(same(&rolled.1, &plain.1), "{rolled:?}\n{plain:?}");
+    assert_all_same(&results(), &raw);
+
     // One sample more changes one window of one instance.
-    common::record(&store, topic, &["east"], 4001..4002);
+    record_pumps(&store, topic, &["east"], 4001..4002);
     store.sync().unwrap();
     assert_eq!(builder.run_once().unwrap(), 1);
 }
@@ -278,21 +397,24 @@ fn topics_have_rollups_of_each_instance() {
 #[test]
 fn deleting_the_last_sample_of_a_block_hides_no_other_from_a_rollup() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Arc::new(common::open(dir.path()));
-    let topic = common::register(&store, "pumps", true);
+    let store = Arc::new(open_store(dir.path()));
+    let topic = register_pumps(&store, "pumps");
     let mut builder =
         Builder::new(store.clone(), vec![Spec { tables: "pumps".into(), ..rollup_spec(1) }]);
-    common::record(&store, topic, &["east"], 0..1);
+    record_pumps(&store, topic, &["east"], 0..1);
     assert_eq!(builder.run_once().unwrap(), 1);
-    common::record(&store, topic, &["east"], 1000..1001);
-    common::record(&store, topic, &["east"], 2000..2001);
+
+    record_pumps(&store, topic, &["east"], 1000..1001);
+    record_pumps(&store, topic, &["east"], 2000..2001);
     store.sync().unwrap();
+
     let last = tidewire_store::StoreReader::open(dir.path()).unwrap().topics()[0].last.unwrap();
     let delete =
         tidewire_influxql::parse(&format!("DELETE FROM pumps WHERE time = {last}")).unwrap();
     tidewire_query::influxql::Influx::new(store.clone())
         .run(&delete[0], None, &Default::default())
         .unwrap();
+
     assert_eq!(builder.run_once().unwrap(), 1, "the window of the second sample");
 }
 
@@ -300,79 +422,97 @@ fn deleting_the_last_sample_of_a_block_hides_no_other_from_a_rollup() {
 fn a_table_has_its_own_fields_alone() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
-    let begin = begin();
-    write(&store, begin, begin + 2 * MINUTE, 0.0);
+    write_minutes(&store, 2);
     Builder::new(store, vec![rollup_spec(60)]).run_once().unwrap();
     let engine = Engine::open(dir.path()).unwrap();
+
     let fields = |from: &str| {
         let table = engine.influxql(&format!("SHOW FIELD KEYS{from}")).unwrap();
         table.rows().map(|row| row[0].as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
+
     for from in ["", " FROM pump", " FROM /pu/"] {
         assert_eq!(fields(from), ["bar", "celsius"], "{from}");
     }
+
     assert!(fields(" FROM rollup_1m.pump").contains(&"count_bar".to_owned()));
 }
 
-/// Two pumps for two hours, with rollups of one and of five minutes.
-fn pumps() -> (tempfile::TempDir, Arc<Store>, Engine, i64) {
+/// Two pumps for two hours, with rollups of one and of five minutes. The number is the time of the
+/// first row.
+fn pumps_with_rollups() -> (tempfile::TempDir, Arc<Store>, Engine, i64) {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
-    let begin = begin();
-    write(&store, begin, begin + 120 * MINUTE, 0.0);
+    let begin = write_minutes(&store, 120);
     Builder::new(store.clone(), vec![rollup_spec(60), rollup_spec(300)]).run_once().unwrap();
     let engine = Engine::open(dir.path()).unwrap();
     (dir, store, engine, begin)
 }
 
 /// The rows of the first hour expire, and for half of it the shorter rollups, too.
-fn lose(store: &Store, begin: i64) {
-    let lose = |own: Rollup| Rollup {
+fn expire_first_hour(store: &Store, begin: i64) {
+    let expire = |rollup: Rollup| Rollup {
         fixed: begin + 60 * MINUTE,
-        from: if own.every == MINUTE { begin + 32 * MINUTE } else { own.from },
-        ..own
+        from: if rollup.every == MINUTE { begin + 32 * MINUTE } else { rollup.from },
+        ..rollup
     };
-    store.set_rollups(store.rollups().into_iter().map(lose).collect()).unwrap();
-    let (pump, all) = (TableName::new("pump"), i64::MIN..=i64::MAX);
-    let series = store.tables().view(&pump, &all).unwrap().unwrap().series_in(&all);
-    store.delete(&pump, &series, &(i64::MIN..=begin + 60 * MINUTE - 1)).unwrap();
+    store.set_rollups(store.rollups().into_iter().map(expire).collect()).unwrap();
+    delete_rows_through(store, begin + 60 * MINUTE - 1);
 }
 
 #[test]
 fn time_weighted_results_outlive_their_rows() {
-    let (_dir, store, engine, begin) = pumps();
+    let (_dir, store, engine, begin) = pumps_with_rollups();
+
     let run = |minute: i64| {
         let range = format!("time >= to_timestamp_nanos({})", begin + minute * MINUTE);
         let sql = format!(
-            "SELECT round(time_weighted_avg(celsius), 9), last_before(bar) FROM pump WHERE {range} GROUP BY site ORDER BY site"
+            "SELECT round(time_weighted_avg(celsius), 9), last_before(bar) \
+             FROM pump WHERE {range} GROUP BY site ORDER BY site"
         );
         engine.sql_blocking(&sql).unwrap()
     };
-    let before = [50, 70].map(|minute| (run(minute).to_csv(), 0));
-    lose(&store, begin);
-    assert_eq!([50, 70].map(run).map(|result| (result.to_csv(), result.notes().len())), before);
+
+    // One range starts in the hour that expires, and one after it.
+    let start_minutes = [50, 70];
+    let before = start_minutes.map(|minute| run(minute).to_csv());
+
+    expire_first_hour(&store, begin);
+
+    for (result, expected) in start_minutes.map(run).iter().zip(before) {
+        assert_eq!(result.to_csv(), expected);
+        assert_eq!(result.notes().len(), 0);
+    }
 }
 
 #[test]
 fn one_more_column_changes_no_other() {
-    let (_dir, store, engine, begin) = pumps();
-    let all = [
+    let (_dir, store, engine, begin) = pumps_with_rollups();
+
+    let statements = [
         "SELECT count(*), count(time), avg(celsius), min(bar), min(time) FROM pump",
-        "SELECT site, first_value(celsius ORDER BY time), last_value(celsius ORDER BY time), count(*) FROM pump GROUP BY site ORDER BY site",
+        "SELECT site, first_value(celsius ORDER BY time), \
+         last_value(celsius ORDER BY time), count(*) FROM pump GROUP BY site ORDER BY site",
         "SELECT last_value(bar ORDER BY time DESC), max(time) FROM pump WHERE site = 'oslo'",
-        "SELECT date_trunc('hour', time AT TIME ZONE 'Europe/Berlin') AS t, site, count(*), max(bar) FROM pump GROUP BY t, site ORDER BY t, site",
-        "SELECT sum(n), min(t) FROM (SELECT date_bin(INTERVAL '150 seconds', time) AS t, count(celsius) AS n FROM pump GROUP BY t)",
+        "SELECT date_trunc('hour', time AT TIME ZONE 'Europe/Berlin') AS t, \
+         site, count(*), max(bar) FROM pump GROUP BY t, site ORDER BY t, site",
+        "SELECT sum(n), min(t) \
+         FROM (SELECT date_bin(INTERVAL '150 seconds', time) AS t, count(celsius) AS n \
+         FROM pump GROUP BY t)",
     ];
-    let plain = all.map(|sql| query(&engine, sql));
-    lose(&store, begin);
-    for (sql, plain) in all.iter().zip(&plain) {
+    let raw = statements.map(|sql| query(&engine, sql));
+    expire_first_hour(&store, begin);
+
+    for (sql, raw) in statements.iter().zip(&raw) {
         let table = engine.sql_blocking(sql).unwrap();
         let found: Vec<Vec<Json>> = table.rows().collect();
-        assert!(same(&found, plain), "{sql}\n{found:?}\n{plain:?}");
-        let is_told = table.notes().iter().any(|note| note.contains("windows of a rollup begin"));
-        let asks = sql.contains("min(time)") || sql.contains("max(time)");
-        assert_eq!(is_told, asks, "{sql}: {:?}", table.notes());
+        assert!(is_same(&found, raw), "{sql}\n{found:?}\n{raw:?}");
+        let has_note = table.notes().iter().any(|note| note.contains("windows of a rollup begin"));
+        let asks_for_time = sql.contains("min(time)") || sql.contains("max(time)");
+        assert_eq!(has_note, asks_for_time, "{sql}: {:?}", table.notes());
     }
+
+    // A statement that misses the expired rows says so.
     let notes = |sql: &str| engine.sql_blocking(sql).unwrap().notes().join("; ");
     for sql in [
         "SELECT stddev(celsius), avg(celsius) FROM pump",
@@ -381,98 +521,125 @@ fn one_more_column_changes_no_other() {
     ] {
         assert!(notes(sql).contains("a rollup covers them"), "{sql}: {}", notes(sql));
     }
+
     let recent = format!(
         "SELECT stddev(celsius) FROM pump WHERE time > to_timestamp_nanos({})",
         begin + 60 * MINUTE
     );
+
     for sql in ["SELECT avg(celsius) FROM pump", "SELECT * FROM pump", &recent] {
         assert_eq!(notes(sql), "", "{sql}");
     }
 }
 
+/// What the windows of a query have of `celsius` together.
+#[derive(Debug, PartialEq)]
+struct Summary {
+    min: f64,
+    max: f64,
+    count: f64,
+}
+
+fn summarise_windows(engine: &Engine, seconds: i64, from: i64, until: i64) -> Summary {
+    let text = format!(
+        "SELECT min(celsius), max(celsius), count(celsius) FROM pump \
+         WHERE time >= {from} AND time < {until} GROUP BY time({seconds}s), * fill(none)"
+    );
+    let rows = Answer::of_influxql(engine, &text).rows;
+
+    // The site and the time come first.
+    let column = |index: usize| rows.iter().map(move |row| row[index].as_f64().unwrap());
+    Summary {
+        min: column(2).fold(f64::MAX, f64::min),
+        max: column(3).fold(f64::MIN, f64::max),
+        count: column(4).sum(),
+    }
+}
+
 #[test]
 fn windows_of_any_length_reach_back_as_far_as_rollups() {
-    let (_dir, store, engine, begin) = pumps();
-    let query = |seconds: i64, from: i64| {
-        let text = format!(
-            "SELECT min(celsius), max(celsius), count(celsius) FROM pump WHERE time >= {from} AND time < {} GROUP BY time({seconds}s), * fill(none)",
-            begin + 120 * MINUTE
-        );
-        let table = engine.influxql(&text).unwrap();
-        let rows: Vec<Vec<Json>> = table.rows().collect();
-        let of = |at: usize| rows.iter().map(move |row| row[at].as_f64().unwrap());
-        let count: f64 = of(4).sum();
-        (of(2).fold(f64::MAX, f64::min), of(3).fold(f64::MIN, f64::max), count)
-    };
-    let plain = query(600, begin);
-    lose(&store, begin);
+    let (_dir, store, engine, begin) = pumps_with_rollups();
+
+    let end = begin + 120 * MINUTE;
+    let raw = summarise_windows(&engine, 600, begin, end);
+    expire_first_hour(&store, begin);
+
     for seconds in [20, 60, 97, 299, 301, 450, 600, 1111, 3700, 7000] {
-        assert_eq!(query(seconds, begin), plain, "{seconds} s");
-        // Minutes later less is requested, but never half of it.
+        assert_eq!(summarise_windows(&engine, seconds, begin, end), raw, "{seconds} s");
+        // A start that is some minutes later loses few rows, however long the window is.
         for minute in [3, 7, 11] {
-            let (.., count) = query(seconds, begin + minute * MINUTE);
-            assert!(count > plain.2 * 0.85, "{seconds} s from minute {minute}: {count}");
+            let count = summarise_windows(&engine, seconds, begin + minute * MINUTE, end).count;
+            assert!(count > raw.count * 0.85, "{seconds} s from minute {minute}: {count}");
         }
     }
 
-    let one = |text: &str| engine.influxql(text).unwrap();
-    let first = one("SELECT first(celsius) FROM pump WHERE site = 'oslo'");
+    assert_first_and_last_outlive_their_rows(&store, &engine, begin);
+}
+
+fn assert_first_and_last_outlive_their_rows(store: &Store, engine: &Engine, begin: i64) {
+    let influxql = |text: &str| engine.influxql(text).unwrap();
+    let first = influxql("SELECT first(celsius) FROM pump WHERE site = 'oslo'");
     let number = begin / SECOND % 1009;
     assert_eq!(first.rows().next().unwrap()[1], number as f64 / 4.0, "{first}");
-    let both = one("SELECT first(bar), last(bar), mean(celsius) FROM pump WHERE site = 'oslo'");
+
+    let both =
+        influxql("SELECT first(bar), last(bar), mean(celsius) FROM pump WHERE site = 'oslo'");
     assert_eq!(both.rows().next().unwrap()[1], number % 13, "{both}");
     assert_eq!(both.notes().len(), 0, "{both}");
-    // One pump is no more, the other one still has its last row.
+
+    // One pump loses all its rows, while the other one still has its last row.
     let last = || -> Vec<Json> {
-        let table = one("SELECT last(celsius) FROM pump GROUP BY site");
+        let table = influxql("SELECT last(celsius) FROM pump GROUP BY site");
         table.rows().map(|row| row[2].clone()).collect()
     };
-    let plain = last();
-    assert_eq!(plain.len(), 2);
-    let fixed = |own: Rollup| Rollup { fixed: begin + 120 * MINUTE, ..own };
-    store.set_rollups(store.rollups().into_iter().map(fixed).collect()).unwrap();
-    let (pump, all) = (TableName::new("pump"), i64::MIN..=i64::MAX);
-    let series = store.tables().view(&pump, &all).unwrap().unwrap().series_in(&all);
-    store.delete(&pump, &series[..1], &all).unwrap();
-    assert_eq!(last(), plain);
-    let gone = one("SELECT stddev(celsius) FROM pump");
-    assert!(gone.notes().join("; ").contains("a rollup covers them"), "{gone}");
+    let raw = last();
+    assert_eq!(raw.len(), 2);
+
+    fix_rollups(store, begin + 120 * MINUTE);
+    let pump = TableName::new("pump");
+    let series = store.tables().view(&pump, &ALL_TIMES).unwrap().unwrap().series_in(&ALL_TIMES);
+    store.delete(&pump, &series[..1], &ALL_TIMES).unwrap();
+    assert_eq!(last(), raw);
+
+    let incomplete = influxql("SELECT stddev(celsius) FROM pump");
+    assert!(incomplete.notes().join("; ").contains("a rollup covers them"), "{incomplete}");
 }
 
 #[test]
 fn groups_that_are_filtered_and_sorted_by_a_float_come_from_the_rollup() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
-    let begin = begin();
-    write(&store, begin, begin + 30 * MINUTE, 0.0);
+    write_minutes(&store, 30);
     let engine = Engine::open(dir.path()).unwrap();
+
     let sql = "SELECT date_bin('5 minutes', time) AS t, site, avg(celsius) AS mean FROM pump \
                GROUP BY t, site HAVING max(celsius) > 0 ORDER BY mean DESC, t, site LIMIT 4";
     let raw = query(&engine, sql);
     assert_eq!(raw.len(), 4);
 
     Builder::new(store.clone(), vec![rollup_spec(60)]).run_once().unwrap();
-    assert!(format!("{:?}", query(&engine, &format!("EXPLAIN {sql}"))).contains("rollup_1m"));
-    assert!(same(&query(&engine, sql), &raw));
+    assert!(explain(&engine, sql).contains("rollup_1m"));
+    assert!(is_same(&query(&engine, sql), &raw));
 }
 
 #[test]
 fn nan_of_a_topic_counts_in_sql_and_not_in_influxql() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Arc::new(common::open(dir.path()));
-    let mut types = tidewire_idl::TypeRegistry::new();
-    types.add_str("tank.idl", "struct Tank { double level; };").unwrap();
+    let store = Arc::new(open_store(dir.path()));
+    let tank = parse_type("struct Tank { double level; };", "Tank");
     let levels = [Json::from(2.0), Json::from("NaN"), Json::from(3.0)];
-    let times = (0..).map(|minute| begin() + minute * MINUTE);
+    let times = (0..).map(|minute| hours_ago() + minute * MINUTE);
     let samples = times.zip(levels.map(|level| serde_json::json!({ "level": level })));
-    common::publish(&store, "pumped", &types.get("Tank").unwrap(), samples);
+    publish(&store, "pumped", &tank, samples);
     store.sync().unwrap();
     assert!(Builder::new(store.clone(), vec![rollup_spec(60)]).run_once().unwrap() > 0);
 
     let engine = Engine::open(dir.path()).unwrap();
+
     let sql = "SELECT count(level), isnan(sum(level)) FROM pumped";
-    assert!(format!("{:?}", query(&engine, &format!("EXPLAIN {sql}"))).contains("rollup_1m"));
+    assert!(explain(&engine, sql).contains("rollup_1m"));
     assert_eq!(query(&engine, sql), [[Json::from(3), Json::from(true)]]);
+
     for field in ["level", "level::integer"] {
         let counted = engine.influxql(&format!("SELECT count({field}) FROM pumped")).unwrap();
         assert_eq!(counted.rows().next().unwrap().last(), Some(&Json::from(2)), "{field}");

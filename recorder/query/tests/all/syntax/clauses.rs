@@ -1,4 +1,15 @@
 //! Clauses that DataFusion would drop or reject, and that we execute.
+//!
+//! An expected result has commas between its cells, spaces between its rows and a dash for NULL.
+//! [`Session`] puts a `WITH` clause with this table `orders` in front of the statements:
+//!
+//! | n | book | side | price | lots |
+//! |---|------|------|-------|------|
+//! | 1 | x    | bid  | 2.5   | 10   |
+//! | 2 | y    | ask  | 4.0   | 20   |
+//! | 3 | x    | ask  | 1.5   | 30   |
+//! | 4 | y    | bid  | NULL  | 20   |
+//! | 5 | x    | bid  | 8.0   | 10   |
 
 use tidewire_query::check_sql;
 
@@ -40,11 +51,13 @@ fn distinct_on_takes_positions() {
 #[test]
 fn a_sample_has_its_share_of_the_rows() {
     let session = Session::new();
+
     session.assert_results(&[
         (r#"SELECT count(*) FROM "plant/pumps" TABLESAMPLE BERNOULLI (0)"#, "0"),
         (r#"SELECT count(p._writer) FROM "plant/pumps" p TABLESAMPLE SYSTEM (100)"#, "200"),
         (r#"SELECT count(*) FROM "plant/*" TABLESAMPLE (0 PERCENT)"#, "0"),
     ]);
+
     // The bounds are 11 standard deviations from the mean.
     let sql = "SELECT count(*) FROM generate_series(1, 20000) TABLESAMPLE BERNOULLI (10)";
     let count: u32 = session.result(sql).parse().unwrap();
@@ -72,6 +85,7 @@ fn order_by_all_sorts_by_each_column() {
 fn the_order_of_a_subquery_reaches_the_result() {
     Session::new().assert_results(&[
         ("SELECT n FROM (SELECT * FROM orders ORDER BY price) LIMIT 2", "3 1"),
+        // The comma continues the `WITH` clause of `orders`.
         (
             ", sorted AS (SELECT n FROM orders ORDER BY price) SELECT * FROM sorted WHERE n > 1",
             "3 2 5 4",
@@ -87,6 +101,7 @@ fn the_order_of_a_subquery_reaches_the_result() {
 #[test]
 fn a_query_may_begin_with_from() {
     let session = Session::new();
+
     session.assert_results(&[
         ("FROM (VALUES (1, 2))", "1,2"),
         ("FROM orders ORDER BY n DESC LIMIT 1", "5,x,bid,8,10"),
@@ -97,10 +112,11 @@ fn a_query_may_begin_with_from() {
         ("FROM orders WHERE n = 1 |> SELECT lots |> WHERE lots > 0", "10"),
         ("SELECT * EXCEPT (book, side, price) FROM orders WHERE n = 2", "2,20"),
     ]);
-    let all = session.result(r#"SELECT * FROM "plant/pumps" ORDER BY time, point"#);
+
+    let all_pumps = session.result(r#"SELECT * FROM "plant/pumps" ORDER BY time, point"#);
     assert_eq!(
         session.result(r#"FROM "plant/pumps" WHERE _sequence_number = 1 ORDER BY time, point"#),
-        all
+        all_pumps
     );
     assert!(
         session.result(r#"EXPLAIN FROM "plant/pumps" WHERE note = ''"#).contains("plant/pumps")
@@ -112,13 +128,15 @@ fn a_query_may_begin_with_from() {
 
 #[test]
 fn a_recursive_query_sees_the_names_of_its_columns() {
-    let sql = "WITH RECURSIVE up (k) AS (SELECT 1 UNION ALL SELECT k + 1 FROM up WHERE k < 4) SELECT sum(k) FROM up";
+    let sql = "WITH RECURSIVE up (k) AS (SELECT 1 \
+               UNION ALL SELECT k + 1 FROM up WHERE k < 4) SELECT sum(k) FROM up";
     assert_eq!(Session::new().result(sql), "10");
 }
 
 #[test]
 fn the_modifiers_of_types_take_effect() {
     let session = Session::new();
+
     session.assert_results(&[
         (
             "SELECT CAST('größer' AS VARCHAR(3)), 12345::CHAR(2), 'abc'::CHARACTER VARYING",
@@ -126,6 +144,7 @@ fn the_modifiers_of_types_take_effect() {
         ),
         ("SELECT CAST(16777217 AS FLOAT(53))", "16777217"),
     ]);
+
     let sql = r#"SELECT CAST(note AS VARCHAR(3)) FROM "plant/pumps" LIMIT 1"#;
     assert_eq!(session.engine.sql_blocking(sql).unwrap().value(0, "note").unwrap(), "no.");
 }
@@ -159,7 +178,11 @@ fn distinct_on_and_its_order_name_columns_of_the_result() {
         ("SELECT DISTINCT ON (b) upper(book) AS b, n FROM orders ORDER BY b, n DESC", "X,5 Y,4"),
         ("SELECT DISTINCT ON (book) -n AS n FROM orders ORDER BY book, n", "-5 -4"),
         ("SELECT DISTINCT ON (1) lots::text, n FROM orders ORDER BY 1, 2", "10,1 20,2 30,3"),
-        ("SELECT DISTINCT ON (lots * INTERVAL '1 second') n FROM orders ORDER BY lots * INTERVAL '1 second', n", "1 2 3"),
+        (
+            "SELECT DISTINCT ON (lots * INTERVAL '1 second') n \
+             FROM orders ORDER BY lots * INTERVAL '1 second', n",
+            "1 2 3",
+        ),
         ("SELECT DISTINCT lots / 20 FROM orders ORDER BY lots / 20 DESC", "1 0"),
     ]);
 }

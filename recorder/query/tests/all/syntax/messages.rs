@@ -1,4 +1,8 @@
 //! DataFusion's own errors reach the user without Rust's debug text.
+//!
+//! Each case is a statement and a part of its message, which `assert_errors` also searches for
+//! debug text. In the table `orders`, `book` is a text, `price` a float, and `n` and `lots` are
+//! integers.
 
 use super::{Session, assert_readable};
 
@@ -21,6 +25,7 @@ fn wrong_arguments_name_the_function_and_the_types() {
 #[test]
 fn no_function_answers_wrong_arguments_with_debug_text() {
     let session = Session::new();
+
     let names = session.result("SELECT DISTINCT routine_name FROM information_schema.routines");
     let mut refused = 0;
     for name in names.split(' ') {
@@ -30,6 +35,7 @@ fn no_function_answers_wrong_arguments_with_debug_text() {
             refused += 1;
         }
     }
+
     assert!(refused > 200, "{refused}");
 }
 

@@ -10,11 +10,15 @@ mod windows;
 use serde_json::Value as Json;
 use tidewire_query::Engine;
 
-use crate::common::pumps;
+use crate::common::{error_message, pumps, run_sql};
 
-/// The common tables of each statement. `n` numbers the orders, and one has no price.
+/// This precedes each statement that mentions `orders`. `n` numbers them, and one has no price.
 const TABLES: &str = "WITH orders (n, book, side, price, lots) AS (VALUES \
-    (1, 'x', 'bid', 2.5, 10), (2, 'y', 'ask', 4.0, 20), (3, 'x', 'ask', 1.5, 30), (4, 'y', 'bid', NULL, 20), (5, 'x', 'bid', 8.0, 10))";
+    (1, 'x', 'bid', 2.5, 10), \
+    (2, 'y', 'ask', 4.0, 20), \
+    (3, 'x', 'ask', 1.5, 30), \
+    (4, 'y', 'bid', NULL, 20), \
+    (5, 'x', 'bid', 8.0, 10))";
 
 /// An engine on [`pumps`].
 struct Session {
@@ -32,15 +36,15 @@ impl Session {
     #[track_caller]
     fn result(&self, sql: &str) -> String {
         let sql = with_tables(sql);
-        let table = self.engine.sql_blocking(&sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
+        let table = run_sql(&self.engine, &sql);
         let rows = table.rows().map(|row| row.iter().map(cell).collect::<Vec<_>>().join(","));
         rows.collect::<Vec<_>>().join(" ")
     }
 
     #[track_caller]
     fn assert_results(&self, cases: &[(&str, &str)]) {
-        for (sql, right) in cases {
-            assert_eq!(self.result(sql), *right, "{sql}");
+        for (sql, expected) in cases {
+            assert_eq!(self.result(sql), *expected, "{sql}");
         }
     }
 
@@ -48,16 +52,14 @@ impl Session {
     #[track_caller]
     fn assert_errors(&self, cases: &[(&str, &str)]) {
         for (sql, part) in cases {
-            let error = match self.engine.sql_blocking(&with_tables(sql)) {
-                Ok(table) => panic!("{sql} gave\n{table}"),
-                Err(error) => error.to_string(),
-            };
+            let error = error_message(&self.engine, &with_tables(sql));
             assert!(error.contains(part), "{sql}\n{error}");
             assert_readable(sql, &error);
         }
     }
 }
 
+/// Asserts that a message has no trace of Rust's debug output or of DataFusion's internals.
 #[track_caller]
 fn assert_readable(sql: &str, error: &str) {
     for debug in

@@ -1,12 +1,16 @@
 //! Operators and literals. Where PostgreSQL has them, these are its results.
+//!
+//! An expected result has commas between its cells, spaces between its rows and a dash for NULL.
+//! [`Session`] supplies the table `orders`, whose five rows `n` numbers.
 
 use super::Session;
 
 #[track_caller]
 fn assert_values(cases: &[(&str, &str)]) {
     let session = Session::new();
-    for (expression, right) in cases {
-        assert_eq!(session.result(&format!("SELECT {expression} AS x")), *right, "{expression}");
+
+    for (expression, expected) in cases {
+        assert_eq!(session.result(&format!("SELECT {expression} AS x")), *expected, "{expression}");
     }
 }
 
@@ -29,6 +33,7 @@ fn the_caret_is_the_power() {
 #[test]
 fn the_sharp_needs_no_spaces() {
     assert_values(&[("6 #3", "5"), ("(6)#3", "5"), ("6#3", "5"), ("6 #abs(3)", "5")]);
+
     let sql = "SELECT n #3 AS a, n #m AS b, #n FROM (SELECT 6 AS n, 2 AS m, 1 AS #n) WHERE #n = 1";
     assert_eq!(Session::new().result(sql), "5,4,1");
     assert_eq!(Session::new().result("SELECT 'a' LIKE #p FROM (SELECT 'a%' AS #p)"), "true");
@@ -127,6 +132,7 @@ fn rows_compare_value_by_value() {
         ("(1, NULL) < (2, 2)", "true"),
         ("(1, NULL) <> (2, 2)", "true"),
     ]);
+
     Session::new().assert_results(&[
         ("SELECT n FROM orders WHERE (lots, price) < (20, 5) ORDER BY n", "1 2 5"),
         ("SELECT count(*) FROM orders a JOIN orders b ON (a.n, a.price) = (b.n, b.price)", "4"),
@@ -138,7 +144,11 @@ fn functions_that_stand_for_operators_and_computed_patterns() {
     Session::new().assert_results(&[
         ("SELECT mod(n, 3) FROM orders ORDER BY n", "1 2 0 1 2"),
         ("SELECT date(to_timestamp(90000))::text", "1970-01-02"),
-        ("SELECT to_char(to_timestamp(0), 'YYYY' || '-MM'), to_char(to_timestamp(0), '%d'::text)", "1970-01,01"),
+        (
+            "SELECT to_char(to_timestamp(0), 'YYYY' || '-MM'), \
+             to_char(to_timestamp(0), '%d'::text)",
+            "1970-01,01",
+        ),
     ]);
 }
 
@@ -148,6 +158,10 @@ fn a_short_time_is_read_wherever_it_stands_for_one() {
     Session::new().assert_results(&[
         (&format!("SELECT extract(hour FROM {later})"), "5"),
         ("SELECT date_diff('hour', to_timestamp(0), '1970-01-01 5:00')", "5"),
-        ("SELECT time_weighted_avg(n) FROM (SELECT n, to_timestamp(n * 60) AS time FROM orders) WHERE time >= '1970-01-01 0:04' AND time < '1970-01-01 0:06'", "4.5"),
+        (
+            "SELECT time_weighted_avg(n) FROM (SELECT n, to_timestamp(n * 60) AS time \
+             FROM orders) WHERE time >= '1970-01-01 0:04' AND time < '1970-01-01 0:06'",
+            "4.5",
+        ),
     ]);
 }

@@ -1,12 +1,17 @@
 //! Windows that build on named ones.
+//!
+//! In the table `orders`, the rows `n` = 1 to 5 alternate between the books `x` and `y`, and have
+//! 10, 20, 30, 20 and 10 `lots`. An expected result has spaces between its rows.
 
 use super::Session;
 
+/// The running sum of the lots within each book.
 const RUNNING_LOTS: &str = "10 20 40 40 50";
 
 #[test]
 fn a_window_inherits_from_a_named_one() {
     let session = Session::new();
+
     for (over, windows) in [
         ("(w ORDER BY n)", "w AS (PARTITION BY book)"),
         ("(w ROWS 2 PRECEDING)", "w AS (PARTITION BY book ORDER BY n)"),
@@ -23,18 +28,27 @@ fn a_window_inherits_from_a_named_one() {
 fn named_windows_work_in_each_clause() {
     Session::new().assert_results(&[
         (
-            "SELECT n FROM orders WINDOW w AS (PARTITION BY book) QUALIFY rank() OVER (w ORDER BY n DESC) = 1 ORDER BY n",
+            "SELECT n FROM orders WINDOW w AS (PARTITION BY book) \
+             QUALIFY rank() OVER (w ORDER BY n DESC) = 1 ORDER BY n",
             "4 5",
         ),
-        ("SELECT n FROM orders WINDOW w AS (PARTITION BY book) QUALIFY sum(lots) OVER w = 40 ORDER BY n", "2 4"),
-        ("SELECT n FROM orders WINDOW w AS (PARTITION BY book) ORDER BY sum(lots) OVER w, n", "2 4 1 3 5"),
         (
-            "SELECT last(price) OVER (w ORDER BY n) FROM orders WINDOW w AS (PARTITION BY book) ORDER BY n",
+            "SELECT n FROM orders WINDOW w AS (PARTITION BY book) \
+             QUALIFY sum(lots) OVER w = 40 ORDER BY n",
+            "2 4",
+        ),
+        (
+            "SELECT n FROM orders WINDOW w AS (PARTITION BY book) ORDER BY sum(lots) OVER w, n",
+            "2 4 1 3 5",
+        ),
+        (
+            "SELECT last(price) OVER (w ORDER BY n) \
+             FROM orders WINDOW w AS (PARTITION BY book) ORDER BY n",
             "2.5 4 1.5 4 8",
         ),
         (
-            "SELECT max(s) OVER (w) FROM (SELECT n, sum(lots) OVER (w ORDER BY n) AS s FROM orders WINDOW w AS (PARTITION BY book)) \
-             WINDOW w AS (ORDER BY n) ORDER BY n",
+            "SELECT max(s) OVER (w) FROM (SELECT n, sum(lots) OVER (w ORDER BY n) AS s \
+             FROM orders WINDOW w AS (PARTITION BY book)) WINDOW w AS (ORDER BY n) ORDER BY n",
             RUNNING_LOTS,
         ),
     ]);
@@ -51,6 +65,7 @@ fn the_interval_of_a_frame_needs_no_quotes() {
 #[test]
 fn illegal_windows_get_the_errors_of_postgresql() {
     let session = Session::new();
+
     for (over, windows, error) in [
         (
             "(w PARTITION BY side)",
@@ -76,6 +91,7 @@ fn illegal_windows_get_the_errors_of_postgresql() {
         let sql = format!("SELECT sum(lots) OVER {over} FROM orders WINDOW {windows}");
         session.assert_errors(&[(&sql, error)]);
     }
+
     let outer = "SELECT * FROM (SELECT sum(lots) OVER (w) FROM orders) WINDOW w AS ()";
     session.assert_errors(&[(outer, "window \"w\" does not exist")]);
 }

@@ -1,4 +1,9 @@
 //! Totals that can be checked by hand.
+//!
+//! A total is a time-weighted aggregate such as `increase` or `integral`. Most tests write a few
+//! readings to the table `plant`, with times in seconds after noon. `roll_up` builds rollups with
+//! windows of so many seconds, and `expire` deletes the rows before a second. An expected result
+//! has commas between its cells and spaces between its rows.
 
 use std::sync::Arc;
 
@@ -6,8 +11,8 @@ use serde_json::json;
 use tidewire_query::{Engine, ReadScope};
 use tidewire_store::{Store, TableName, Value};
 
-use super::{SECOND, at, expire, roll_up};
-use crate::common::{NOON, open, pumps, rows};
+use super::{expire, roll_up, sql_time};
+use crate::common::{NOON, SECOND, open_store, pumps, rows, run_sql};
 
 struct Plant {
     store: Arc<Store>,
@@ -18,10 +23,11 @@ struct Plant {
 impl Plant {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let store = Arc::new(open(dir.path()));
+        let store = Arc::new(open_store(dir.path()));
         Self { store, engine: Engine::open(dir.path()).unwrap(), _dir: dir }
     }
 
+    /// Writes one field of the series `id`, each value at its second.
     fn write<'v>(
         &self,
         id: &str,
@@ -40,35 +46,39 @@ impl Plant {
     }
 
     /// Writes a reading of `kwh` each minute.
-    fn meter(&self, id: &str, readings: &[f64]) {
+    fn write_meter(&self, id: &str, readings: &[f64]) {
         self.write(id, "kwh", (0..).step_by(60).zip(readings.iter().copied().map(Value::Float)));
     }
 
-    /// Two meters that count 1 and 2 kWh a minute for three hours. The first one's machine makes cans, lids and cans again.
+    /// Two meters that count 1 and 2 kWh a minute for three hours. The first one's machine makes
+    /// cans, lids and cans again.
     fn two_meters() -> Self {
         let plant = Self::new();
         plant.write("a", "kwh", [(0, Value::Float(700.0)), (10_800, Value::Float(880.0))]);
-        plant.meter(
-            "b",
-            &Vec::from_iter((0..=180).map(|minute| 90_000.0 + 2.0 * f64::from(minute))),
-        );
-        plant.write(
-            "a",
-            "product",
-            [(0, "can"), (1800, "lid"), (3000, "can")].map(|(at, it)| (at, Value::Text(it))),
-        );
+        let readings = (0..=180).map(|minute| 90_000.0 + 2.0 * f64::from(minute));
+        plant.write_meter("b", &Vec::from_iter(readings));
+        let products = [(0, "can"), (1800, "lid"), (3000, "can")];
+        plant.write("a", "product", products.map(|(second, name)| (second, Value::Text(name))));
+        plant
+    }
+
+    /// One series in which two meters take turns. The field `unit` tells them apart.
+    fn gateway() -> Self {
+        let plant = Self::new();
+        plant.write_meter("gateway", &[100.0, 7000.0, 101.0, 7002.0, 102.0, 7004.0]);
+        plant.write("gateway", "unit", (0..6).map(|row| (row * 60, Value::Integer(row % 2))));
         plant
     }
 
     /// The rows as CSV in one line.
-    fn ask(&self, sql: &str) -> String {
-        let result = self.engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
+    fn result(&self, sql: &str) -> String {
+        let result = run_sql(&self.engine, sql);
         Vec::from_iter(result.to_csv().lines().skip(1)).join(" ")
     }
 
-    fn check(&self, cases: &[(&str, &str)]) {
+    fn assert_results(&self, cases: &[(&str, &str)]) {
         for (sql, expected) in cases {
-            assert_eq!(self.ask(sql), *expected, "{sql}");
+            assert_eq!(self.result(sql), *expected, "{sql}");
         }
     }
 
@@ -77,9 +87,29 @@ impl Plant {
     }
 }
 
+/// Statements whose column `n` must each add up to the increase of the meter `id`.
+fn ways_to_compute_the_increase(id: &str, minutes: i64) -> [String; 5] {
+    let from = format!("FROM plant WHERE id = '{id}'");
+    let of_minutes = (0..minutes).map(|minute| {
+        format!(
+            "SELECT increase(kwh) AS n {from} AND time >= {} AND time < {}",
+            sql_time(minute * 60),
+            sql_time(minute * 60 + 60)
+        )
+    });
+    [
+        format!("SELECT increase(kwh) AS n {from}"),
+        format!("SELECT rate(kwh, time) * 60 * {minutes} AS n {from}"),
+        format!("SELECT rate(kwh) OVER (ORDER BY time) * 60 AS n {from}"),
+        format!("SELECT increase(kwh) OVER (ORDER BY time) AS n {from} ORDER BY time DESC LIMIT 1"),
+        Vec::from_iter(of_minutes).join(" UNION ALL "),
+    ]
+}
+
 #[test]
 fn a_fall_is_a_reset_unless_it_is_jitter_a_dropout_or_a_rollover() {
     let plant = Plant::new();
+
     for (id, readings, expected) in [
         ("reset", &[800.0, 810.0, 4.0, 14.0][..], "24"),
         ("jitter", &[800.0, 810.0, 809.9, 809.9, 812.0], "12"),
@@ -91,49 +121,41 @@ fn a_fall_is_a_reset_unless_it_is_jitter_a_dropout_or_a_rollover() {
         ("reset near the top", &[64_000.0, 64_010.0, 0.0, 10.0], "20"),
         ("starts", &[0.0, 1.0, 0.0, 1.0, 0.0, 1.0], "3"),
     ] {
-        plant.meter(id, readings);
-        let from = format!("FROM plant WHERE id = '{id}'");
+        plant.write_meter(id, readings);
         let minutes = readings.len() as i64 - 1;
-        let of_minutes = (0..minutes).map(|it| {
-            format!(
-                "SELECT increase(kwh) AS n {from} AND time >= {} AND time < {}",
-                at(it * 60),
-                at(it * 60 + 60)
-            )
-        });
-        for sql in [
-            format!("SELECT increase(kwh) AS n {from}"),
-            format!("SELECT rate(kwh, time) * 60 * {minutes} AS n {from}"),
-            format!("SELECT rate(kwh) OVER (ORDER BY time) * 60 AS n {from}"),
-            format!(
-                "SELECT increase(kwh) OVER (ORDER BY time) AS n {from} ORDER BY time DESC LIMIT 1"
-            ),
-            Vec::from_iter(of_minutes).join(" UNION ALL "),
-        ] {
-            plant.check(&[(&format!("SELECT round(sum(n), 6) FROM ({sql})"), expected)]);
+        for sql in ways_to_compute_the_increase(id, minutes) {
+            plant.assert_results(&[(&format!("SELECT round(sum(n), 6) FROM ({sql})"), expected)]);
         }
     }
-    plant.meter("dial", &[3000.0, 3500.0, 400.0]);
-    plant.check(&[("SELECT increase(kwh, rollover => 3600) FROM plant WHERE id = 'dial'", "1000")]);
 
-    plant.meter("outage", &[800.0, 0.0, 0.0, 0.0, 840.0]);
+    // An unusual rollover has to be given.
+    plant.write_meter("dial", &[3000.0, 3500.0, 400.0]);
+    plant.assert_results(&[(
+        "SELECT increase(kwh, rollover => 3600) FROM plant WHERE id = 'dial'",
+        "1000",
+    )]);
+
+    // Several zeros in a row get a note, and a condition can leave them out.
+    plant.write_meter("outage", &[800.0, 0.0, 0.0, 0.0, 840.0]);
     let outage = "SELECT increase(kwh) FROM plant WHERE id = 'outage'";
     assert!(plant.notes(outage).contains("back at its old reading"));
-    plant.check(&[(&format!("{outage} AND kwh > 0 AND time >= {}", at(180)), "10")]);
+    plant.assert_results(&[(&format!("{outage} AND kwh > 0 AND time >= {}", sql_time(180)), "10")]);
 }
 
 #[test]
 fn groups_add_up_to_the_whole_with_rows_and_with_rollups() {
     let plant = Plant::two_meters();
+
     let shifts = format!(
         "(VALUES ('early', {}, {}), ('late', {1}, {})) s(name, begins, ends)",
-        at(0),
-        at(600),
-        at(20_000)
+        sql_time(0),
+        sql_time(600),
+        sql_time(20_000)
     );
     let cases = [
         ("SELECT increase(kwh), count(kwh) FROM plant", "540,183"),
         ("SELECT increase(kwh) IS NULL FROM plant WHERE time > NULL", "true"),
+        // The product holds until its next reading. Meter `b` has none.
         ("SELECT product, increase(kwh) FROM plant GROUP BY 1 ORDER BY 1", "can,160 lid,20 ,360"),
         ("SELECT increase(kwh) FILTER (WHERE product = 'lid'), increase(kwh) FROM plant", "20,540"),
         ("SELECT increase(k) FROM (SELECT time, kwh AS k FROM plant WHERE product = 'can')", "160"),
@@ -141,69 +163,113 @@ fn groups_add_up_to_the_whole_with_rows_and_with_rollups() {
             "SELECT id, grouping(id), increase(kwh) FROM plant GROUP BY ROLLUP (id) ORDER BY 1",
             "a,0,180 b,0,360 ,1,540",
         ),
+        // Buckets and conditions on the time split what lies between two readings.
         (
-            "SELECT increase(kwh), count(kwh) FROM plant WHERE id = 'a' GROUP BY date_trunc('hour', time) ORDER BY 1, 2",
+            "SELECT increase(kwh), count(kwh) \
+             FROM plant WHERE id = 'a' GROUP BY date_trunc('hour', time) ORDER BY 1, 2",
             "0,1 60,0 60,0 60,1",
         ),
         (
-            "SELECT increase(kwh) FROM plant WHERE date_part('hour', time AT TIME ZONE 'Europe/Oslo') = 14",
+            "SELECT increase(kwh) \
+             FROM plant WHERE date_part('hour', time AT TIME ZONE 'Europe/Oslo') = 14",
             "180",
         ),
         (
-            "SELECT product, time_in_state(true, INTERVAL '1 minute') FROM plant WHERE id = 'a' AND (time AT TIME ZONE 'Europe/Oslo')::date = '2026-01-31' GROUP BY 1 ORDER BY 1",
+            "SELECT product, time_in_state(true, INTERVAL '1 minute') FROM plant WHERE id = 'a' \
+             AND (time AT TIME ZONE 'Europe/Oslo')::date = '2026-01-31' GROUP BY 1 ORDER BY 1",
             "can,640 lid,20",
         ),
+        // So do shifts from another table, however they are joined.
         (
             &format!(
-                "SELECT name, round(increase(kwh), 6) FROM plant JOIN {shifts} ON time >= begins AND time < ends GROUP BY 1 ORDER BY 1"
+                "SELECT name, round(increase(kwh), 6) FROM plant JOIN {shifts} \
+                 ON time >= begins AND time < ends GROUP BY 1 ORDER BY 1"
             ),
             "early,30 late,510",
         ),
         (
             &format!(
-                "SELECT name, round(increase(kwh), 6) FROM plant ASOF JOIN {shifts} ON time >= begins GROUP BY 1 ORDER BY 1"
+                "SELECT name, round(increase(kwh), 6) \
+                 FROM plant ASOF JOIN {shifts} ON time >= begins GROUP BY 1 ORDER BY 1"
             ),
             "early,30 late,510",
         ),
         (
             &format!(
-                "SELECT name, (SELECT round(increase(kwh), 6) FROM plant WHERE time >= begins AND time < ends) FROM {shifts} ORDER BY 1"
+                "SELECT name, (SELECT round(increase(kwh), 6) \
+                 FROM plant WHERE time >= begins AND time < ends) FROM {shifts} ORDER BY 1"
             ),
             "early,30 late,510",
         ),
+        // Other tables can choose the series.
         (
-            "SELECT hall, increase(kwh) FROM (VALUES ('a', 1), ('a', 2), ('b', 2)) h(id, hall) JOIN plant USING (id) GROUP BY 1 ORDER BY 1",
+            "SELECT hall, increase(kwh) FROM (VALUES ('a', 1), ('a', 2), ('b', 2)) h(id, hall) \
+             JOIN plant USING (id) GROUP BY 1 ORDER BY 1",
             "1,180 2,540",
         ),
         ("SELECT increase(kwh) FROM plant WHERE id IN (SELECT 'a')", "180"),
+        // A range without a reading has the value before it.
         (
             &format!(
-                "SELECT last_before(product), time_in_state(product = 'can') FROM plant WHERE time >= {} AND time < {}",
-                at(9000),
-                at(9100)
+                "SELECT last_before(product), time_in_state(product = 'can') \
+                 FROM plant WHERE time >= {} AND time < {}",
+                sql_time(9000),
+                sql_time(9100)
             ),
             "can,100",
         ),
     ];
-    plant.check(&cases);
+    plant.assert_results(&cases);
+
     roll_up(&plant.store, 3600);
     expire(&plant.store, 7200);
-    plant.check(&cases);
+    plant.assert_results(&cases);
 }
 
 #[test]
 fn series_stay_apart_in_subqueries() {
-    Plant::two_meters().check(&[
+    Plant::two_meters().assert_results(&[
         ("SELECT increase(kwh) FROM (SELECT * FROM plant UNION SELECT * FROM plant)", "540"),
-        ("SELECT n, increase(kwh) FROM (VALUES ('a'), ('z')) v(n) LEFT JOIN plant ON id = n GROUP BY 1 ORDER BY 1", "a,180 z,"),
-        ("SELECT increase(q.kwh, q.time) FROM plant p JOIN plant q ON p.time = q.time AND p.id = q.id GROUP BY date_trunc('hour', p.time) ORDER BY 1", "0 180 180 180"),
+        (
+            "SELECT n, increase(kwh) \
+             FROM (VALUES ('a'), ('z')) v(n) LEFT JOIN plant ON id = n GROUP BY 1 ORDER BY 1",
+            "a,180 z,",
+        ),
+        (
+            "SELECT increase(q.kwh, q.time) FROM plant p JOIN plant q ON p.time = q.time \
+             AND p.id = q.id GROUP BY date_trunc('hour', p.time) ORDER BY 1",
+            "0 180 180 180",
+        ),
         ("SELECT round(rate(kwh, time, INTERVAL '1 minute'), 6) FROM plant p", "3"),
-        ("SELECT id, increase(kwh), count(kwh) FROM plant GROUP BY CUBE (id) ORDER BY 1", "a,180,2 b,360,181 ,540,183"),
-        ("SELECT increase(kwh) FROM (SELECT time, kwh FROM plant WHERE id = 'a' UNION ALL SELECT time, kwh FROM plant WHERE id = 'b')", "540"),
-        ("SELECT increase(k, t) FROM (SELECT id, date_trunc('hour', time) AS t, min(kwh) AS k FROM plant GROUP BY 1, 2)", "540"),
-        ("SELECT increase(kwh * factor) FROM plant JOIN (VALUES ('a', 10), ('b', 1)) f(id, factor) USING (id)", "2160"),
-        ("SELECT increase(kwh) FROM (SELECT *, session(time, INTERVAL '1 day') OVER (ORDER BY time) AS s FROM plant) GROUP BY s", "540"),
-        ("SELECT increase(kwh) FROM plant p WHERE EXISTS (SELECT 1 FROM plant q WHERE q.id = p.id AND q.product = 'lid')", "180"),
+        (
+            "SELECT id, increase(kwh), count(kwh) FROM plant GROUP BY CUBE (id) ORDER BY 1",
+            "a,180,2 b,360,181 ,540,183",
+        ),
+        (
+            "SELECT increase(kwh) FROM (SELECT time, kwh FROM plant WHERE id = 'a' \
+             UNION ALL SELECT time, kwh FROM plant WHERE id = 'b')",
+            "540",
+        ),
+        (
+            "SELECT increase(k, t) FROM \
+             (SELECT id, date_trunc('hour', time) AS t, min(kwh) AS k FROM plant GROUP BY 1, 2)",
+            "540",
+        ),
+        (
+            "SELECT increase(kwh * factor) \
+             FROM plant JOIN (VALUES ('a', 10), ('b', 1)) f(id, factor) USING (id)",
+            "2160",
+        ),
+        (
+            "SELECT increase(kwh) FROM (SELECT *, session(time, INTERVAL '1 day') \
+             OVER (ORDER BY time) AS s FROM plant) GROUP BY s",
+            "540",
+        ),
+        (
+            "SELECT increase(kwh) FROM plant p \
+             WHERE EXISTS (SELECT 1 FROM plant q WHERE q.id = p.id AND q.product = 'lid')",
+            "180",
+        ),
     ]);
 }
 
@@ -211,6 +277,7 @@ fn series_stay_apart_in_subqueries() {
 fn a_topic_has_a_series_for_each_instance() {
     let dir = pumps();
     let engine = Engine::open(dir.path()).unwrap();
+
     for total in [
         "increase(total)",
         "integral(accel.x)",
@@ -218,14 +285,13 @@ fn a_topic_has_a_series_for_each_instance() {
         "integral(codes[1])",
     ] {
         let of_each = format!(
-            "SELECT {total} OVER (PARTITION BY point ORDER BY time) AS n, point, time FROM \"plant/pumps\""
+            "SELECT {total} OVER (PARTITION BY point ORDER BY time) AS n, point, time \
+             FROM \"plant/pumps\""
         );
-        let expected = rows(
-            &engine,
-            &format!(
-                "SELECT round(sum(n), 4) FROM (SELECT last(n) AS n FROM ({of_each}) GROUP BY point)"
-            ),
+        let sum_of_instances = format!(
+            "SELECT round(sum(n), 4) FROM (SELECT last(n) AS n FROM ({of_each}) GROUP BY point)"
         );
+        let expected = rows(&engine, &sum_of_instances);
         assert_ne!(expected, json!([[null]]));
         for table in ["plant/pumps", "plant/pump*"] {
             let sql =
@@ -238,9 +304,11 @@ fn a_topic_has_a_series_for_each_instance() {
 #[test]
 fn a_topic_keeps_its_totals_in_rollups() {
     let dir = pumps();
-    let store = Arc::new(open(dir.path()));
+    let store = Arc::new(open_store(dir.path()));
     let engine = Engine::open(dir.path()).unwrap();
-    let sql = "SELECT point, round(increase(total), 4), round(integral(accel.x), 4), round(time_in_state(state = 'RUNNING'), 4) \
+
+    let sql = "SELECT point, round(increase(total), 4), round(integral(accel.x), 4), \
+               round(time_in_state(state = 'RUNNING'), 4) \
                FROM \"plant/pumps\" GROUP BY 1 ORDER BY 1";
     let from_rows = rows(&engine, sql);
     roll_up(&store, 60);
@@ -249,9 +317,11 @@ fn a_topic_keeps_its_totals_in_rollups() {
     assert_eq!(rows(&engine, sql), from_rows);
 }
 
+/// A trace is a rollup's record of how a field changed within a window. A long text leaves none.
 #[test]
 fn a_window_without_a_trace_is_an_estimate_but_its_last_value_holds() {
     let plant = Plant::new();
+
     let long_text = "jam ".repeat(50);
     plant.write("a", "mode", [(5, Value::Text(&long_text)), (20, Value::Text("set up"))]);
     roll_up(&plant.store, 60);
@@ -259,20 +329,19 @@ fn a_window_without_a_trace_is_an_estimate_but_its_last_value_holds() {
     let since = |start| {
         format!(
             "SELECT time_in_state(mode = 'set up') FROM plant WHERE time >= {} AND time < {}",
-            at(start),
-            at(100)
+            sql_time(start),
+            sql_time(100)
         )
     };
-    plant.check(&[(&since(60), "40")]);
+    plant.assert_results(&[(&since(60), "40")]);
     assert_eq!(plant.notes(&since(60)), "");
     assert!(plant.notes(&since(0)).contains("estimates"));
 }
 
 #[test]
 fn a_streamed_result_has_each_note_once() {
-    let plant = Plant::new();
-    plant.meter("gateway", &[100.0, 7000.0, 101.0, 7002.0, 102.0, 7004.0]);
-    plant.write("gateway", "unit", (0..6).map(|row| (row * 60, Value::Integer(row % 2))));
+    let plant = Plant::gateway();
+
     let sql = "SELECT increase(kwh) FROM plant GROUP BY unit";
 
     let notes = tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -285,20 +354,19 @@ fn a_streamed_result_has_each_note_once() {
 
 #[test]
 fn a_field_can_name_the_series() {
-    let plant = Plant::new();
-    plant.meter("gateway", &[100.0, 7000.0, 101.0, 7002.0, 102.0, 7004.0]);
-    plant.write("gateway", "unit", (0..6).map(|it| (it * 60, Value::Integer(it % 2))));
+    let plant = Plant::gateway();
+
     assert!(plant.notes("SELECT integral(kwh) FROM plant GROUP BY unit").contains("series => ("));
     assert!(
         plant
             .notes("SELECT increase(kwh) FROM plant GROUP BY unit")
             .contains("interleaved sources")
     );
-    plant.check(&[
+    plant.assert_results(&[
         ("SELECT increase(kwh) FROM plant GROUP BY unit ORDER BY 1", "2 4"),
         ("SELECT increase(kwh) FROM plant WHERE unit = 1", "4"),
     ]);
-    plant.check(&[(
+    plant.assert_results(&[(
         "SELECT increase(kwh, series => (id, unit)) FROM plant GROUP BY unit ORDER BY 1",
         "2 4",
     )]);
@@ -307,50 +375,64 @@ fn a_field_can_name_the_series() {
 #[test]
 fn a_bad_status_ends_with_the_next_good_value() {
     let plant = Plant::new();
+
+    // The reading at second 20 is bad, so `kw` is unknown for 30 of the 90 seconds.
     plant.write("a", "kw", [0, 50, 90].map(|second| (second, Value::Float(2.0))));
     plant.write("a", "kw_bad", [(20, Value::Float(7.0))]);
     plant.write("a", "kw_quality", [(20, Value::Text("24"))]);
     let cases = [
         (
-            "SELECT integral(kw), integral(coalesce(kw, kw_bad), 'step'), time_in_state(kw_quality = '24') FROM plant",
+            "SELECT integral(kw), integral(coalesce(kw, kw_bad), 'step'), \
+             time_in_state(kw_quality = '24') FROM plant",
             "120,330,30",
         ),
         ("SELECT integral(kw) FROM plant WHERE kw_quality IS NULL", "120"),
     ];
-    plant.check(&cases);
+    plant.assert_results(&cases);
+
     roll_up(&plant.store, 60);
     expire(&plant.store, 60);
-    plant.check(&cases);
+    plant.assert_results(&cases);
 }
 
 #[test]
 fn late_rows_fill_a_hole_of_an_expired_window_once() {
     let plant = Plant::new();
+
     let readings = |numbers: std::ops::Range<i64>, kw| {
-        numbers.map(move |it| (it * 30 + it * it % 7, Value::Float(kw)))
+        numbers.map(move |i| (i * 30 + i * i % 7, Value::Float(kw)))
     };
     plant.write("a", "kw", readings(0..42, 1.0).chain(readings(70..113, 1.0)));
     let mut builder = roll_up(&plant.store, 3600);
+
+    // The second round sends the same late rows again.
     for _ in 0..2 {
         expire(&plant.store, 3600);
         plant.write("a", "kw", readings(42..70, 3.0));
         builder.run_once().unwrap();
         expire(&plant.store, 3600);
-        plant.check(&[("SELECT sum(kw), integral(kw, 'step') FROM plant", "169,5040")]);
+        plant.assert_results(&[("SELECT sum(kw), integral(kw, 'step') FROM plant", "169,5040")]);
     }
 }
 
 #[test]
 fn a_long_window_is_thinned_without_changing_its_totals() {
     let plant = Plant::new();
+
+    // The counter has single dropouts to 0, and starts again every 5,000 seconds.
     let shown = |second: i64| if second % 1023 == 3 { 0 } else { 1000 + second % 5000 * 3 };
-    plant.write("a", "n", (0..20_000).map(|it| (it, Value::Integer(shown(it)))));
-    plant.write("a", "mode", (0..20_000).step_by(3).map(|it| (it, Value::Integer(it % 7))));
-    let sql = "SELECT round(increase(n), 3), round(integral(n), 3), round(time_weighted_avg(n), 6), time_in_state(mode < 2) FROM plant";
-    let from_rows = plant.ask(sql);
+    plant.write("a", "n", (0..20_000).map(|second| (second, Value::Integer(shown(second)))));
+    plant.write(
+        "a",
+        "mode",
+        (0..20_000).step_by(3).map(|second| (second, Value::Integer(second % 7))),
+    );
+    let sql = "SELECT round(increase(n), 3), round(integral(n), 3), \
+               round(time_weighted_avg(n), 6), time_in_state(mode < 2) FROM plant";
+    let from_rows = plant.result(sql);
     roll_up(&plant.store, 43_200);
     expire(&plant.store, 43_200);
-    plant.check(&[
+    plant.assert_results(&[
         (sql, &from_rows),
         ("SELECT length(trace_n) < 2000 FROM \"tidewire.rollup_12h.plant\"", "true"),
     ]);
@@ -361,6 +443,7 @@ fn a_long_window_is_thinned_without_changing_its_totals() {
 #[test]
 fn wrong_options_are_refused() {
     let plant = Plant::two_meters();
+
     for (call, hint) in [
         ("increase(kwh, gap => 5)", "has no option gap"),
         ("increase(kwh, max_gap => 5)", "positive interval"),

@@ -1,27 +1,34 @@
-//! Faults in how aggregates, sorts and joins are planned, each with plain DataFusion's result and ours.
+//! Faults in how aggregates, sorts and joins are planned, each with plain DataFusion's result and
+//! ours.
+//!
+//! `assert_corrected` names the module in `src/sql/workarounds` that corrects a fault, and fails
+//! once DataFusion no longer needs it. The statements bring their own rows, mostly [`ROWS`]. In a
+//! table of cases, `@` stands for those rows.
 
 use serde_json::{Value as Json, json};
 use tidewire_query::Engine;
 
-use super::plain;
-use crate::common;
+use super::plain_datafusion;
+use crate::common::{open_store, pumps, rows};
 
 /// Three rows, of which one has no `ok`.
 const ROWS: &str = "(VALUES (1, 1.5, true), (2, 1.25, false), (4, 2.5, NULL)) t (n, x, ok)";
 
 /// Fails unless we have the right rows, and plain DataFusion has others or none.
 #[track_caller]
-fn assert_corrected(module: &str, sql: &str, right: &Json) {
+fn assert_corrected(module: &str, sql: &str, expected: &Json) {
     let dir = tempfile::tempdir().unwrap();
-    common::open(dir.path()).close().unwrap();
-    assert_eq!(&common::rows(&Engine::open(dir.path()).unwrap(), sql), right, "{sql}");
+    open_store(dir.path()).close().unwrap();
+    assert_eq!(&rows(&Engine::open(dir.path()).unwrap(), sql), expected, "{sql}");
 
-    let theirs = std::panic::catch_unwind(|| plain(sql).ok()).unwrap_or_default();
-    let gone = format!("DataFusion has the right result of {sql} now: delete workarounds/{module}");
-    assert_ne!(theirs, Some(as_text(right)), "{gone}");
+    // Some of the faults are panics.
+    let uncorrected = std::panic::catch_unwind(|| plain_datafusion(sql).ok()).unwrap_or_default();
+    let advice =
+        format!("DataFusion has the right result of {sql} now: delete workarounds/{module}");
+    assert_ne!(uncorrected, Some(as_text(expected)), "{advice}");
 }
 
-/// The rows as [`plain`] writes them.
+/// The rows as [`plain_datafusion`] writes them.
 fn as_text(rows: &Json) -> String {
     let text = rows.to_string().replace("],[", " ").replace("null", "");
     text.replace(['[', ']', '"'], "")
@@ -51,7 +58,8 @@ fn a_random_condition_chooses_whole_groups() {
 fn grouping_sets_can_have_computed_keys_and_equal_calls() {
     let key = "n % (1 + 1)";
     let sql = format!(
-        "SELECT {key} AS k, grouping({key}), sum(n), sum(n * 1) FROM {ROWS} GROUP BY ROLLUP ({key}) ORDER BY k"
+        "SELECT {key} AS k, grouping({key}), sum(n), sum(n * 1) \
+         FROM {ROWS} GROUP BY ROLLUP ({key}) ORDER BY k"
     );
     assert_corrected(
         "grouping_sets.rs",
@@ -76,6 +84,7 @@ fn a_test_of_truth_can_be_a_key() {
 fn expressions_can_differ_only_in_a_cast() {
     let sql = format!("SELECT max(x), max(CAST(x AS INT)) FROM {ROWS}");
     assert_corrected("cast_names.rs", &sql, &json!([[2.5, 2]]));
+
     let sql = format!("SELECT x, x::int FROM {ROWS} WHERE n = 1");
     assert_corrected("cast_names.rs", &sql, &json!([[1.5, 1]]));
 }
@@ -148,6 +157,7 @@ fn a_computed_column_before_a_key_is_not_unique() {
     let groups = format!("SELECT n * 0 AS zero, n FROM {ROWS} GROUP BY n");
     let sql = format!("SELECT DISTINCT zero FROM ({groups})");
     assert_corrected("false_keys.rs", &sql, &json!([[0]]));
+
     let sql = format!("{groups} ORDER BY zero, n DESC");
     assert_corrected("false_keys.rs", &sql, &json!([[0, 4], [0, 2], [0, 1]]));
 }
@@ -156,8 +166,8 @@ fn a_computed_column_before_a_key_is_not_unique() {
 fn a_constant_key_of_a_grouping_set_can_be_null() {
     let rows = "SELECT 7 AS k, value AS n FROM range(3)";
     let sql = format!("SELECT k FROM ({rows}) GROUP BY CUBE (k, n) ORDER BY n, k DESC");
-    let right = json!([[null], [7], [null], [7], [null], [7], [null], [7]]);
-    assert_corrected("false_constants.rs", &sql, &right);
+    let expected = json!([[null], [7], [null], [7], [null], [7], [null], [7]]);
+    assert_corrected("false_constants.rs", &sql, &expected);
 }
 
 #[test]
@@ -179,8 +189,10 @@ fn ranks_are_divided_as_integers() {
     let sql =
         format!("SELECT (k - 1) / 2, row_number() OVER (ORDER BY n) / 2 FROM ({ranks}) ORDER BY n");
     assert_corrected("signed_ranks.rs", &sql, &json!([[0, 0], [0, 1], [1, 1]]));
+
     let sql = format!("SELECT max(k) / 2, sum(7 / nullif(k, 1)) FROM ({ranks})");
     assert_corrected("signed_ranks.rs", &sql, &json!([[1, 5]]));
+
     let sql = format!("SELECT max(k / 2) FROM (SELECT k FROM ({ranks}) UNION ALL SELECT 1)");
     assert_corrected("signed_ranks.rs", &sql, &json!([[1]]));
     assert_corrected("signed_ranks.rs", "SELECT array_length([1, 2, 3]) / 2", &json!([[1]]));
@@ -199,6 +211,7 @@ fn a_sort_key_is_the_column_of_the_result() {
         "SELECT n::text AS name, max(-n) AS n FROM {ROWS} GROUP BY CAST(n AS TEXT) ORDER BY n"
     );
     assert_corrected("result_columns.rs", &sql, &json!([["4", -4], ["2", -2], ["1", -1]]));
+
     let sql = format!("{sql} + 1");
     assert_corrected("cast_names.rs", &sql, &json!([["4", -4], ["2", -2], ["1", -1]]));
 }
@@ -215,7 +228,8 @@ fn null_equals_null_only_in_the_join_that_says_so() {
 
 #[test]
 fn values_can_be_collected_in_both_orders() {
-    let calls = "string_agg(value::text, '' ORDER BY value), string_agg(value::text, '' ORDER BY value DESC)";
+    let calls = "string_agg(value::text, '' ORDER BY value), \
+                 string_agg(value::text, '' ORDER BY value DESC)";
     let sql = format!("SELECT {calls} FROM range(6) GROUP BY value % 2 ORDER BY 1");
     assert_corrected("collected_order.rs", &sql, &json!([["024", "420"], ["135", "531"]]));
 }
@@ -225,8 +239,8 @@ fn a_window_can_have_a_key_that_equals_another_column() {
     let number = "row_number() OVER (PARTITION BY x + y, n ORDER BY n)";
     let rows = format!("SELECT x AS copy, x, n * x AS y, n FROM (SELECT * FROM {ROWS} LIMIT 9)");
     let sql = format!("SELECT copy, {number}, count(*) OVER () FROM ({rows}) ORDER BY 1");
-    let right = json!([[1.25, 1, 3], [1.5, 1, 3], [2.5, 1, 3]]);
-    assert_corrected("window_partitions.rs", &sql, &right);
+    let expected = json!([[1.25, 1, 3], [1.5, 1, 3], [2.5, 1, 3]]);
+    assert_corrected("window_partitions.rs", &sql, &expected);
 }
 
 #[test]
@@ -248,8 +262,9 @@ fn floats_have_one_zero_and_one_nan() {
             json!([[true, false, true]]),
         ),
     ];
-    for (sql, right) in cases {
-        assert_corrected("types/float_order.rs", &sql.replace('@', ROWS), &right);
+
+    for (sql, expected) in cases {
+        assert_corrected("types/float_order.rs", &sql.replace('@', ROWS), &expected);
     }
 }
 
@@ -265,8 +280,8 @@ fn coalesce_reads_text_as_the_time_beside_it() {
 fn a_list_after_in_can_be_computed() {
     let list = "(CASE WHEN ok THEN 1 END, 7, 8, 9)";
     let sql = format!("SELECT n IN {list}, 4 NOT IN (7, 8, 9, n) FROM {ROWS} ORDER BY n");
-    let right = json!([[true, true], [null, true], [null, false]]);
-    assert_corrected("computed_lists.rs", &sql, &right);
+    let expected = json!([[true, true], [null, true], [null, false]]);
+    assert_corrected("computed_lists.rs", &sql, &expected);
 }
 
 #[test]
@@ -286,8 +301,9 @@ fn a_stored_negative_zero_is_a_peer_of_zero() {
         ("SELECT rank() OVER (ORDER BY x) FROM @", json!([[1], [1], [1]])),
         ("SELECT count(*) FROM @ JOIN (SELECT x FROM @) u USING (x)", json!([[9]])),
     ];
-    for (sql, right) in cases {
-        assert_corrected("types/float_keys.rs", &sql.replace('@', zeros), &right);
+
+    for (sql, expected) in cases {
+        assert_corrected("types/float_keys.rs", &sql.replace('@', zeros), &expected);
     }
 }
 
@@ -299,9 +315,10 @@ fn conditions_keep_their_meaning() {
         ("nullif(n, 4) NOT IN (1) OR nullif(n, 4) NOT IN (2)", json!([[1], [2]])),
         ("CASE WHEN n > 1 THEN 4 / (n - 1) > 1 ELSE false END", json!([[2]])),
     ];
-    for (condition, right) in cases {
+
+    for (condition, expected) in cases {
         let sql = format!("SELECT n FROM {ROWS} WHERE {condition} ORDER BY n");
-        assert_corrected("simplifications.rs", &sql, &right);
+        assert_corrected("simplifications.rs", &sql, &expected);
     }
 }
 
@@ -309,6 +326,7 @@ fn conditions_keep_their_meaning() {
 fn a_filter_is_moved_only_where_it_means_the_same() {
     let sql = format!("SELECT n FROM {ROWS} WHERE n = 2 AND 1 + 1 = n");
     assert_corrected("pushed_filters.rs", &sql, &json!([[2]]));
+
     let peers = format!(
         "SELECT v, count(*) OVER (PARTITION BY v::int) AS k FROM (SELECT x AS v FROM {ROWS})"
     );
@@ -357,8 +375,9 @@ fn a_condition_keeps_zero_from_a_division() {
         ("SELECT sum(4 / n) FILTER (WHERE n <> 0) FROM @ GROUP BY n < 5", json!([[12]])),
         ("SELECT DISTINCT sum(4 / n) FILTER (WHERE n <> 0) OVER () FROM @", json!([[12]])),
     ];
-    for (sql, right) in cases {
-        assert_corrected("guarded_division.rs", &sql.replace('@', numbers), &right);
+
+    for (sql, expected) in cases {
+        assert_corrected("guarded_division.rs", &sql.replace('@', numbers), &expected);
     }
 }
 
@@ -367,8 +386,8 @@ fn a_join_of_sorted_sides_is_not_sorted_by_both() {
     let ids = "(SELECT value * -1 AS id, value / 9 AS k FROM range(2) ORDER BY id LIMIT 2) a";
     let tied = "(SELECT value / 9 AS k, value / 7 AS t FROM range(3) ORDER BY t LIMIT 3) b";
     let sql = format!("SELECT b.t, a.id FROM {ids} JOIN {tied} ON a.k = b.k ORDER BY 1, 2");
-    let right = json!([[0, -1], [0, -1], [0, -1], [0, 0], [0, 0], [0, 0]]);
-    assert_corrected("join_order.rs", &sql, &right);
+    let expected = json!([[0, -1], [0, -1], [0, -1], [0, 0], [0, 0], [0, 0]]);
+    assert_corrected("join_order.rs", &sql, &expected);
 }
 
 #[test]
@@ -390,8 +409,8 @@ fn the_count_of_a_group_is_not_unique() {
     let sql = format!(
         "SELECT count(*) AS c, value AS v, {rank} FROM range(4) GROUP BY 2 ORDER BY c, v DESC"
     );
-    let right = json!([[1, 3, 1], [1, 2, 1], [1, 1, 1], [1, 0, 1]]);
-    assert_corrected("unique_groups.rs", &sql, &right);
+    let expected = json!([[1, 3, 1], [1, 2, 1], [1, 1, 1], [1, 0, 1]]);
+    assert_corrected("unique_groups.rs", &sql, &expected);
 }
 
 #[test]
@@ -413,18 +432,20 @@ fn an_aggregate_with_a_filter_is_not_answered_by_the_one_below() {
 /// The wrong rows show only if the partitions run in a certain order, so the plan is checked too.
 #[test]
 fn the_label_of_a_branch_of_a_union_stays_a_sort_key() {
-    let dir = common::pumps();
+    let dir = pumps();
     let engine = Engine::open(dir.path()).unwrap();
+
     let branch = |label| format!("SELECT \"motorCurrent\" AS n, {label} AS k FROM \"plant/pumps\"");
     let sql = format!("{} UNION ALL {} ORDER BY k DESC, n LIMIT 1", branch(1), branch(2));
-    assert_eq!(common::rows(&engine, &sql), json!([[-50, 2]]));
-    let plan = common::rows(&engine, &format!("EXPLAIN {sql}")).to_string();
+    assert_eq!(rows(&engine, &sql), json!([[-50, 2]]));
+
+    let plan = rows(&engine, &format!("EXPLAIN {sql}")).to_string();
     assert!(plan.contains("TopK(fetch=1), expr=[k@1 DESC, n@0"), "{plan}");
 }
 
 #[test]
 fn a_window_over_unique_keys_keeps_the_name_of_its_column() {
-    let dir = common::pumps();
+    let dir = pumps();
     let groups = "SELECT point FROM \"plant/pumps\" GROUP BY point";
     let sql = format!("SELECT rank() OVER (ORDER BY point) FROM ({groups})");
     let table = Engine::open(dir.path()).unwrap().sql_blocking(&sql).unwrap();
@@ -438,8 +459,8 @@ fn the_total_of_a_rollup_has_the_first_value_of_all_groups() {
     let sql = format!(
         "SELECT n, first_value(is_first ORDER BY n) FROM ({sorted}) GROUP BY ROLLUP (n) ORDER BY n"
     );
-    let right = json!([[0, true], [1, false], [null, true]]);
-    assert_corrected("false_constants.rs", &sql, &right);
+    let expected = json!([[0, true], [1, false], [null, true]]);
+    assert_corrected("false_constants.rs", &sql, &expected);
 }
 
 #[test]
@@ -459,8 +480,8 @@ fn window_calls_can_become_equal() {
         rank("n"),
         rank("CASE WHEN true THEN n END")
     );
-    let right = json!([[false, false], [true, false], [true, true]]);
-    assert_corrected("equal_calls.rs", &sql, &right);
+    let expected = json!([[false, false], [true, false], [true, true]]);
+    assert_corrected("equal_calls.rs", &sql, &expected);
 }
 
 #[test]
@@ -472,15 +493,16 @@ fn a_column_can_be_selected_twice() {
         ("count_if(ok), count_if(ok)", json!([[0, 0]])),
         ("count(*), count(*)", json!([[1, 1]])),
     ];
-    for (columns, right) in cases {
+
+    for (columns, expected) in cases {
         let sql = format!("SELECT {columns} FROM {ROWS} WHERE n = 2");
-        assert_corrected("repeated_columns.rs", &sql, &right);
+        assert_corrected("repeated_columns.rs", &sql, &expected);
     }
 }
 
 #[test]
 fn a_repeated_column_has_a_number_after_its_name() {
-    let dir = common::pumps();
+    let dir = pumps();
     let sql = format!("SELECT x, *, n + 1, n + 1 FROM {ROWS} ORDER BY x");
     let table = Engine::open(dir.path()).unwrap().sql_blocking(&sql).unwrap();
     assert_eq!(table.columns(), ["x_1", "n", "x", "ok", "t.n + 1", "n + 1_1"]);
@@ -501,9 +523,10 @@ fn simpler_operators_have_the_same_results() {
         (r"text ~ 'a\\b'", json!([[true], [false], [null]])),
         (r"text !~* '^A\x5c'", json!([[false], [true], [null]])),
     ];
-    for (expr, right) in cases {
+
+    for (expr, expected) in cases {
         let sql = format!("SELECT {expr} FROM {texts} ORDER BY n");
-        assert_corrected("operator_shortcuts.rs", &sql, &right);
+        assert_corrected("operator_shortcuts.rs", &sql, &expected);
     }
 }
 
@@ -517,6 +540,7 @@ fn simplified_functions_have_the_same_results() {
         "extract(year FROM time) < 9999",
         "date_part('year', time) BETWEEN 0 AND 2262",
     ];
+
     for condition in conditions {
         let sql = format!("SELECT {condition} FROM {rows} ORDER BY x");
         assert_corrected("function_shortcuts.rs", &sql, &json!([[true], [null]]));
@@ -529,6 +553,7 @@ fn a_join_keeps_a_key_that_becomes_constant() {
     for _ in 0..4 {
         always = format!("coalesce({always}, true)");
     }
+
     let sql = format!("SELECT count(*) FROM range(3) a, range(2) b WHERE {always} = (b.value < 1)");
     assert_corrected("constant_join_keys.rs", &sql, &json!([[3]]));
 }
@@ -582,15 +607,16 @@ fn a_replacement_can_have_dollars_and_backslashes() {
         (r"'(', '[[:digit:](]', 'US$5'", "US$5"),
         (r"'(5', '[(](\d)', '$\1 or $1'", "$5 or 5"),
     ];
-    for (arguments, right) in cases {
+
+    for (arguments, expected) in cases {
         let sql = format!("SELECT regexp_replace({arguments}) FROM {ROWS} WHERE n = 1");
-        assert_corrected("replacement_text.rs", &sql, &json!([[right]]));
+        assert_corrected("replacement_text.rs", &sql, &json!([[expected]]));
     }
 }
 
 #[test]
 fn the_result_of_a_replacement_is_still_limited() {
-    let dir = common::pumps();
+    let dir = pumps();
     let sql = "SELECT regexp_replace(repeat('a', 100000), 'a', repeat('b', 100000))";
     let error = Engine::open(dir.path()).unwrap().sql_blocking(sql).unwrap_err().to_string();
     assert!(error.contains("regexp_replace would make"), "{error}");
@@ -598,16 +624,17 @@ fn the_result_of_a_replacement_is_still_limited() {
 
 #[test]
 fn other_recorders_have_the_corrected_functions() {
-    let dir = common::pumps();
+    let dir = pumps();
     let cluster = std::sync::Arc::new(crate::distributed::Cluster::default());
     let engines: Vec<Engine> = (0..3).map(|_| cluster.join(dir.path())).collect();
     let zero = "(\"motorCurrent\" - \"motorCurrent\")";
     let sql = format!(
-        "SELECT min(log(1000 + {zero})) = 3, min(regexp_replace(point, '.+', 'US$5')) FROM \"plant/pumps\""
+        "SELECT min(log(1000 + {zero})) = 3, min(regexp_replace(point, '.+', 'US$5')) \
+         FROM \"plant/pumps\""
     );
-    let plan = common::rows(&engines[0], &format!("EXPLAIN {sql}")).to_string();
+    let plan = rows(&engines[0], &format!("EXPLAIN {sql}")).to_string();
     assert!(plan.contains("Recorders: "), "{plan}");
-    assert_eq!(common::rows(&engines[0], &sql), json!([[true, "US$5"]]));
+    assert_eq!(rows(&engines[0], &sql), json!([[true, "US$5"]]));
     assert_eq!(cluster.failures(), 0);
 }
 
@@ -622,18 +649,19 @@ fn a_sum_of_decimals_keeps_its_type_beside_a_distinct_aggregate() {
 fn the_text_of_a_time_becomes_the_date_that_is_written() {
     let texts = "(VALUES (1, '2026-03-01T23:30:00-05:00'), (2, '2026-03-01 01:00:00+09'), \
                  (3, '2026-03-01'), (4, NULL)) t (n, text)";
-    let right = json!([["2026-03-01"], ["2026-03-01"], ["2026-03-01"], [null]]);
+    let expected = json!([["2026-03-01"], ["2026-03-01"], ["2026-03-01"], [null]]);
     let dates = [
         "text::date",
         "TRY_CAST(text AS DATE)",
         "(ARRAY[text]::date[])[1]",
         "nullif(text, DATE '2000-01-01')",
     ];
+
     for date in dates {
         assert_corrected(
             "types/casts.rs",
             &format!("SELECT {date} FROM {texts} ORDER BY n"),
-            &right,
+            &expected,
         );
     }
 }
@@ -655,7 +683,9 @@ fn the_rank_before_the_first_can_be_negative() {
 
 #[test]
 fn a_text_beside_a_date_is_the_date_that_is_written() {
-    let (day, time) = ("DATE '2026-03-01'", "'2026-03-01T23:30:00-05:00'");
+    let day = "DATE '2026-03-01'";
+    let time = "'2026-03-01T23:30:00-05:00'";
+
     for condition in [
         format!("{day} = {time}"),
         format!("{day} IN ({time}, '2000-01-01')"),
@@ -671,13 +701,13 @@ fn a_text_beside_a_date_is_the_date_that_is_written() {
 
 #[test]
 fn to_date_returns_the_day_that_is_written() {
-    for (arguments, right) in [
+    for (arguments, expected) in [
         ("'2026-03-01T23:30:00-05:00'", "2026-03-01"),
         ("'2026-03-01 23:30-05:00', '%d.%m.%Y', '%Y-%m-%d %H:%M%:z'", "2026-03-01"),
         ("'1950-06-15 08:00', '%Y-%m-%d %H:%M'", "1950-06-15"),
     ] {
         let sql = format!("SELECT to_date({arguments})");
-        assert_corrected("written_dates.rs", &sql, &json!([[right]]));
+        assert_corrected("written_dates.rs", &sql, &json!([[expected]]));
     }
 }
 

@@ -1,6 +1,10 @@
 //! The faults that `workarounds/types` corrects. `times.rs` has our results.
+//!
+//! These tests run plain DataFusion, and are named after its faults. `assert_still_needed` takes
+//! the module of a workaround, a statement and its correct result. It fails once DataFusion has
+//! that result, so that the workaround can be deleted.
 
-use super::{assert_still_needed, plain};
+use super::{assert_still_needed, plain_datafusion};
 
 const PRICES: &str =
     "(SELECT CAST(column1 AS DECIMAL(10, 2)) AS price FROM (VALUES ('10.14'), ('0.29')))";
@@ -18,6 +22,7 @@ fn instants_have_no_zone() {
 fn casts_are_removed_or_inexact() {
     let sql = format!("SELECT count(*) FROM {PRICES} WHERE CAST(price AS BIGINT) = 10");
     assert_still_needed("types/casts.rs", &sql, "1");
+
     let sql = format!("SELECT CAST('2026-03-09T13:30:00Z' {NEW_YORK} AS TIMESTAMP)");
     assert_still_needed("types/casts.rs", &sql, "2026-03-09T09:30:00");
     assert_still_needed("types/casts.rs", "SELECT CAST(1.005 AS DECIMAL(5, 2))", "1.01");
@@ -27,6 +32,7 @@ fn casts_are_removed_or_inexact() {
 fn operands_get_a_type_that_loses_something() {
     let sql = "SELECT from_unixtime(1) < TIMESTAMP '1970-01-01 00:00:01.5'";
     assert_still_needed("types/operands.rs", sql, "true");
+
     let sql = format!("SELECT '2026-03-09T02:00:00Z' {NEW_YORK} < DATE '2026-03-09'");
     assert_still_needed("types/operands.rs", &sql, "true");
 }
@@ -39,8 +45,9 @@ fn intervals_are_ordered_by_their_fields() {
 
 #[test]
 fn sums_of_durations_wrap() {
-    let sql = "SELECT avg(pause) = min(pause) FROM \
-               (SELECT TIMESTAMP '2200-01-01' - column1 AS pause FROM (VALUES (TIMESTAMP '2000-01-01'), (TIMESTAMP '2000-01-01')))";
+    let sql = "SELECT avg(pause) = min(pause) \
+               FROM (SELECT TIMESTAMP '2200-01-01' - column1 AS pause \
+               FROM (VALUES (TIMESTAMP '2000-01-01'), (TIMESTAMP '2000-01-01')))";
     assert_still_needed("types/span_aggregates.rs", sql, "true");
 }
 
@@ -65,7 +72,7 @@ fn the_pattern_of_a_duration_is_ignored() {
 #[test]
 fn a_day_cannot_be_added_into_a_skipped_hour() {
     let sql = format!("SELECT ('2026-03-07 02:30:00' {NEW_YORK}) + INTERVAL '1 day'");
-    assert!(plain(&sql).is_err(), "delete workarounds/types/calendar_addition.rs");
+    assert!(plain_datafusion(&sql).is_err(), "delete workarounds/types/calendar_addition.rs");
 }
 
 #[test]
