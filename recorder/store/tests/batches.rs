@@ -1,9 +1,11 @@
-//! Appending many samples in one call.
+//! Tests `Store::append_batch`, which appends many samples in one call, on a topic without a type.
 
 use tidewire_idl::Sample;
 use tidewire_store::{Store, StoreError, StoreOptions, TopicId, TopicMeta};
 
-use crate::common::*;
+use crate::common::{fast, lazy, read_all, sample};
+
+const MAX_PAYLOAD_BYTES: usize = 256 << 20;
 
 /// Samples of two points, with sizes from a few bytes to 200 KB.
 fn mixed_samples(count: u64) -> Vec<Sample> {
@@ -23,9 +25,11 @@ fn a_batch_larger_than_all_buffers_is_taken_whole_and_survives_a_crash() {
     let store = Store::open(dir.path(), options).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("raw", "Raw")).unwrap();
     let samples = mixed_samples(1000);
+
     let taken = store.append_batch(topic, &samples).unwrap();
     assert_eq!((taken.count, taken.last_seq), (1000, store.last_seq()));
     assert_eq!(store.stats().samples, 1000);
+
     store.wait(taken.last_seq).unwrap();
     store.abandon();
     assert!(read_all(dir.path(), "raw") == samples);
@@ -37,13 +41,16 @@ fn a_batch_ends_before_a_sample_that_is_refused() {
     let store = Store::open(dir.path(), lazy()).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("raw", "Raw")).unwrap();
     let mut samples = mixed_samples(10);
-    samples[6].payload = vec![0; (256 << 20) + 1].into();
+    samples[6].payload = vec![0; MAX_PAYLOAD_BYTES + 1].into();
+
     assert_eq!(store.append_batch(topic, &samples).unwrap().count, 6);
     let refused = store.append_batch(topic, &samples[6..]);
     assert!(matches!(refused, Err(StoreError::TooLarge { .. })));
+
     let unknown = store.append_batch(TopicId(9), &samples[7..]);
     assert!(matches!(unknown, Err(StoreError::UnknownTopicId(9))));
     assert_eq!(store.append_batch(topic, &[]).unwrap().count, 0);
+
     store.close().unwrap();
     assert!(read_all(dir.path(), "raw") == samples[..6]);
 }

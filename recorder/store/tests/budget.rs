@@ -1,10 +1,14 @@
-//! The store's buffers count against the memory budget. It is per process, and each test has a process of its own.
+//! Tests that the store's buffers count against the memory budget, by appending ten times as much.
+//!
+//! The budget is per process, and each test has a process of its own.
 
 use tidewire_idl::{Sample, SampleInfo};
 use tidewire_store::{Store, StoreOptions, StoreReader, TopicMeta};
 
 const BUDGET_BYTES: usize = 2 << 20;
 const SAMPLES: u64 = 2000;
+/// The peak may pass half of the budget by a few samples.
+const OVERSHOOT_BYTES: usize = 50_000;
 
 fn sample(number: u64) -> Sample {
     let info = SampleInfo {
@@ -27,11 +31,14 @@ fn appends_wait_at_half_of_the_budget_and_give_it_all_back() {
     let options = StoreOptions { block_bytes: 64 << 20, ..StoreOptions::default() };
     let store = Store::open(dir.path(), options).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("raw", "Raw")).unwrap();
+
     for number in 0..SAMPLES {
         store.append(topic, &sample(number)).unwrap();
     }
+
     let peak = tidewire_memory::take_peak();
-    assert!((BUDGET_BYTES / 8..BUDGET_BYTES / 2 + 50_000).contains(&peak), "{peak} bytes");
+    assert!((BUDGET_BYTES / 8..BUDGET_BYTES / 2 + OVERSHOOT_BYTES).contains(&peak), "{peak} bytes");
+
     store.seal().unwrap();
     store.sync().unwrap();
     assert_eq!(tidewire_memory::used(), 0);

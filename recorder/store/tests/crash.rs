@@ -1,4 +1,5 @@
-//! Kill -9 at random moments: every acknowledged sample is there exactly once.
+//! Crashes a writer of numbered samples at random moments. Every sample that it has acknowledged
+//! must be in the recording exactly once.
 //!
 //! The victim is this test binary itself, started again with a folder in its environment.
 
@@ -7,69 +8,84 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use tidewire_idl::Sample;
 use tidewire_skip::{ChildProgram, kill_after};
 use tidewire_store::{Store, StoreOptions, StoreReader, TopicMeta, verify};
 
-const DIR: &str = "TIDEWIRE_STORE_VICTIM";
-const START: &str = "TIDEWIRE_STORE_START";
+use crate::common::{fast, lazy, sample, vibration_payload, vibration_topic};
+
+const DIR_VARIABLE: &str = "TIDEWIRE_STORE_VICTIM";
+const START_VARIABLE: &str = "TIDEWIRE_STORE_START";
+
+const POINTS: [&str; 3] = ["a", "b", "c"];
+const SAMPLE_INTERVAL_NS: i64 = 50_000_000;
+
+fn numbered_sample(number: u64) -> Sample {
+    let point = POINTS[number as usize % POINTS.len()];
+    sample(point, number as i64 * SAMPLE_INTERVAL_NS, number, &vibration_payload(point, number))
+}
 
 /// Appends numbered samples for ever and prints how many are acknowledged.
 fn victim() {
-    let dir = std::env::var(DIR).unwrap();
-    let start: u64 = std::env::var(START).unwrap().parse().unwrap();
+    let dir = std::env::var(DIR_VARIABLE).unwrap();
+    let start: u64 = std::env::var(START_VARIABLE).unwrap().parse().unwrap();
     let options = StoreOptions { segment_bytes: 64 << 10, ..fast() };
     let store = Store::open(&dir, options).unwrap();
     assert_eq!(store.recovery().problems, []);
-    let known = store.register_topic(&vibration_topic()).unwrap();
+    let typed = store.register_topic(&vibration_topic()).unwrap();
     let raw = store.register_topic(&TopicMeta::raw("raw", "Raw")).unwrap();
     let mut out = std::io::stdout();
+
+    // This holds the journal position and the number of each sample that is not yet reported.
     let mut appended: Vec<(u64, u64)> = Vec::new();
     let mut reported = 0;
-    for i in start.. {
-        let point = ["a", "b", "c"][i as usize % 3];
-        let s = sample(point, i as i64 * 50_000_000, i, &vibration_payload(point, i));
-        let topic = if i % 5 == 0 { raw } else { known };
-        appended.push((store.append(topic, &s).unwrap(), i));
+    for number in start.. {
+        let sample = numbered_sample(number);
+        let topic = if number % 5 == 0 { raw } else { typed };
+        appended.push((store.append(topic, &sample).unwrap(), number));
+
         let acknowledged = store.acknowledged();
         if acknowledged > reported {
             reported = acknowledged;
             let done = appended.partition_point(|(seq, _)| *seq <= acknowledged);
             if let Some((_, last)) = appended.drain(..done).next_back() {
-                // Past the test harness's capture: a line must be whole or absent.
+                // One write bypasses the test harness's capture, and leaves no half line.
                 out.write_all(format!("acknowledged {last}\n").as_bytes()).unwrap();
                 out.flush().unwrap();
             }
         }
-        if i % 64 == 0 {
+        if number % 64 == 0 {
             std::thread::sleep(Duration::from_micros(200));
         }
     }
 }
 
-/// Runs the victim from number `from` for `life`, and returns the last number that it reported as acknowledged.
-fn kill(program: &ChildProgram, dir: &Path, from: u64, life: Duration) -> Option<u64> {
+/// Runs the victim from number `from` for `life`, and returns the last number that it reported as
+/// acknowledged.
+fn run_and_kill(program: &ChildProgram, dir: &Path, from: u64, life: Duration) -> Option<u64> {
     let mut victim = program.command();
-    victim.env(DIR, dir).env(START, from.to_string());
+    victim.env(DIR_VARIABLE, dir).env(START_VARIABLE, from.to_string());
     let lines = kill_after(&mut victim, life);
     lines.iter().rev().find_map(|line| Some(line.rsplit_once("acknowledged ")?.1.parse().unwrap()))
 }
 
-fn numbers(dir: &Path) -> Vec<u64> {
+/// Returns the numbers of all samples in time order, and checks that each sample is intact.
+fn read_numbers(dir: &Path) -> Vec<u64> {
     let reader = StoreReader::open(dir).unwrap();
     assert_eq!(reader.problems(), []);
-    let all: &[&str] = &[];
-    let samples = reader.merged(all, None, None).unwrap();
+    let all_topics: &[&str] = &[];
+    let samples = reader.merged(all_topics, None, None).unwrap();
+
     let mut numbers = Vec::new();
     for entry in samples {
-        let (_, s) = entry.unwrap();
-        let i = s.info.sequence;
-        assert_eq!(&*s.info.point, ["a", "b", "c"][i as usize % 3]);
-        assert_eq!(s.info.source_time, i as i64 * 50_000_000);
-        assert_eq!(s.payload, vibration_payload(&s.info.point, i));
-        numbers.push(i);
+        let (_, sample) = entry.unwrap();
+        let number = sample.info.sequence;
+        assert_eq!(&*sample.info.point, POINTS[number as usize % POINTS.len()]);
+        assert_eq!(sample.info.source_time, number as i64 * SAMPLE_INTERVAL_NS);
+        assert_eq!(sample.payload, vibration_payload(&sample.info.point, number));
+        numbers.push(number);
     }
     numbers
 }
@@ -82,35 +98,43 @@ fn killed_at_random_moments_nothing_acknowledged_is_lost_or_duplicated() {
     let mut next = 0;
     // All numbers of earlier rounds that must be there for good.
     let mut kept: BTreeSet<u64> = BTreeSet::new();
+
     // On few cores a victim may be killed before it prints anything. Then there are more rounds.
     for round in 0..40 {
         if round >= 10 && next > 100 {
             break;
         }
         let life = Duration::from_millis(random.random_range(5..400));
-        let acknowledged = kill(&program, dir.path(), next, life);
+        let acknowledged = run_and_kill(&program, dir.path(), next, life);
         if !dir.path().join("tidewire.json").exists() {
+            // The victim died before it had created the recording.
             continue;
         }
+
         let report = verify(dir.path(), |_| {}).unwrap();
         assert_eq!(report.problems, [], "round {round}");
         // Before recovery: a reader alone must already see all of it.
-        let found = numbers(dir.path());
-        let set: BTreeSet<u64> = found.iter().copied().collect();
-        assert_eq!(set.len(), found.len(), "doubled in round {round}");
-        kept.extend(acknowledged.map(|last| next..=last).into_iter().flatten());
-        let lost: Vec<_> = kept.difference(&set).take(5).collect();
+        let found = read_numbers(dir.path());
+        let distinct: BTreeSet<u64> = found.iter().copied().collect();
+        assert_eq!(distinct.len(), found.len(), "doubled in round {round}");
+        if let Some(last) = acknowledged {
+            kept.extend(next..=last);
+        }
+        let lost: Vec<_> = kept.difference(&distinct).take(5).collect();
         assert!(lost.is_empty(), "round {round} lost {lost:?}, acknowledged {acknowledged:?}");
-        assert_eq!(report.samples(), set.len() as u64);
+        assert_eq!(report.samples(), distinct.len() as u64);
+
         // What was seen once stays, acknowledged or not.
-        kept = set;
+        kept = distinct;
         next = kept.last().map_or(0, |last| last + 1);
     }
     assert!(next > 100, "the victim lived long enough to say something");
+
+    // A recovery moves exactly these samples from the journal into files.
     let store = Store::open(dir.path(), fast()).unwrap();
     assert_eq!(store.recovery().problems, []);
     store.close().unwrap();
-    let found = numbers(dir.path());
+    let found = read_numbers(dir.path());
     assert_eq!(found.iter().copied().collect::<BTreeSet<_>>(), kept);
     assert_eq!(found.len(), kept.len());
     let report = verify(dir.path(), |_| {}).unwrap();
@@ -128,13 +152,12 @@ fn abandoned_in_process_at_every_stage_nothing_is_lost_or_duplicated() {
         assert_eq!(store.recovery().problems, []);
         let topic = store.register_topic(&vibration_topic()).unwrap();
         let until = written + random.random_range(0..300);
-        for i in written..until {
-            let point = ["a", "b", "c"][i as usize % 3];
-            let s = sample(point, i as i64 * 50_000_000, i, &vibration_payload(point, i));
-            store.append(topic, &s).unwrap();
+        for number in written..until {
+            store.append(topic, &numbered_sample(number)).unwrap();
         }
         store.sync().unwrap();
         written = until;
+
         if random.random_bool(0.3) {
             store.seal().unwrap();
         }
@@ -143,7 +166,8 @@ fn abandoned_in_process_at_every_stage_nothing_is_lost_or_duplicated() {
         } else {
             store.abandon();
         }
-        let found = numbers(dir.path());
+
+        let found = read_numbers(dir.path());
         assert!(found.iter().copied().eq(0..written), "round {round}");
         assert_eq!(verify(dir.path(), |_| {}).unwrap().problems, []);
     }

@@ -1,18 +1,25 @@
-//! The bytes on disk, as `docs/reference/file-formats.md` draws them. A change here is a new format version.
+//! Pins the bytes of tiny recordings, as `docs/reference/file-formats.md` draws them. A change here
+//! is a new format version.
 
 use std::fs;
 
-use crate::common::*;
 use tidewire_store::{Store, TopicMeta};
 
+use crate::common::{fast, lazy, sample};
+
 fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect::<Vec<_>>().join(" ")
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ")
+}
+
+fn contains(bytes: &[u8], part: &[u8]) -> bool {
+    bytes.windows(part.len()).any(|window| window == part)
 }
 
 #[test]
 fn the_manifest_is_this_text() {
     let dir = tempfile::tempdir().unwrap();
     Store::open(dir.path(), fast()).unwrap().close().unwrap();
+
     let text = fs::read_to_string(dir.path().join("tidewire.json")).unwrap();
     let (head, tail) = text.split_once("\"created_ns\": ").unwrap();
     assert_eq!(
@@ -20,6 +27,8 @@ fn the_manifest_is_this_text() {
         "{\n  \"kind\": \"tidewire recording\",\n  \"format\": 2,\n  \"period_s\": 3600,\n  \
          \"partition\": \"point\",\n  "
     );
+
+    // The checksum covers the compact JSON of all that stands before it.
     let (created, crc) =
         tail.strip_suffix("\n}\n").unwrap().split_once(",\n  \"crc32\": ").unwrap();
     assert!(created.parse::<i64>().is_ok());
@@ -37,7 +46,14 @@ fn journal_and_catalog_are_these_bytes() {
     store.append(topic, &sample("p1", 0x0102, 3, b"\x00\x01\x00\x00abcd")).unwrap();
     store.sync().unwrap();
     store.abandon();
+
     let journal = fs::read(dir.path().join("journal/00000000000000000001.twj")).unwrap();
+    assert_journal_of_one_sample(&journal);
+    let catalog = fs::read(dir.path().join("catalog.twl")).unwrap();
+    assert_catalog_of_one_series(&catalog);
+}
+
+fn assert_journal_of_one_sample(journal: &[u8]) {
     let expected = [
         // header: magic, version, length, first seq, follows, reserved, CRC-32
         "54 57 4a 52 4e 4c 0d 0a 01 00 00 00 28 00 00 00",
@@ -46,9 +62,11 @@ fn journal_and_catalog_are_these_bytes() {
     ];
     assert_eq!(hex(&journal[..36]), expected.join(" "));
     assert_eq!(journal[36..40], crc32fast::hash(&journal[..36]).to_le_bytes());
+
     // mark: length, CRC-32, kind, durable
     assert_eq!(hex(&journal[40..44]), "10 00 00 00");
     assert_eq!(hex(&journal[48..64]), "02 00 00 00 00 00 00 00 00 00 00 00 00 00 00 00");
+
     // sample: length, CRC-32, kind, state, series, seq, source, reception, sequence, writer, key
     assert_eq!(hex(&journal[64..68]), "50 00 00 00");
     assert_eq!(journal[68..72], crc32fast::hash(&journal[72..]).to_le_bytes());
@@ -60,13 +78,17 @@ fn journal_and_catalog_are_these_bytes() {
         "07 07 07 07 07 07 07 07 00 01 00 00 61 62 63 64",
     ];
     assert_eq!(hex(&journal[72..]), body.join(" "));
-    let catalog = fs::read(dir.path().join("catalog.twl")).unwrap();
+}
+
+fn assert_catalog_of_one_series(catalog: &[u8]) {
+    // header: magic, version, length
     assert_eq!(hex(&catalog[..16]), "54 57 43 41 54 4c 0d 0a 01 00 00 00 28 00 00 00");
     let json = br#"{"name":"t","type_name":"T","keyed":false,"qos":null}"#;
-    assert!(catalog.windows(json.len()).any(|w| w == json));
+    assert!(contains(catalog, json));
+
     // series 0 of topic 0: kind, id, topic, reserved, point
     let series = [4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, b'p', b'1'];
-    assert!(catalog.windows(series.len()).any(|w| w == series));
+    assert!(contains(catalog, &series));
 }
 
 #[test]
@@ -77,17 +99,21 @@ fn files_are_named_by_time_and_listed_in_the_index() {
     let time = 1_795_305_600_000_000_000 + 5_400_000_000_000; // 2026-11-22 01:30 UTC
     store.append(topic, &sample("plant/pump1", time, 3, b"abcd")).unwrap();
     store.close().unwrap();
+
     let path = dir.path().join("parts/20261122T013000Z-1.tws");
     let bytes = fs::read(path).unwrap();
+    // The file begins with its magic and version, and ends with the magic again.
     assert_eq!(hex(&bytes[..16]), "54 57 53 41 4d 50 0d 0a 01 00 00 00 00 00 00 00");
     assert_eq!(bytes[bytes.len() - 8..], bytes[..8]);
+
     let index = fs::read(dir.path().join("index/data.mdb")).unwrap();
-    let mut key = vec![b'P'];
-    key.extend_from_slice(&(time as u64 ^ 1 << 63).to_be_bytes());
-    key.extend_from_slice(&1u64.to_be_bytes());
-    // seq, last time, samples, bytes, kind
+    // The key is `P`, the first time with its sign bit flipped, and the file's number.
+    let mut entry = vec![b'P'];
+    entry.extend_from_slice(&(time as u64 ^ 1 << 63).to_be_bytes());
+    entry.extend_from_slice(&1u64.to_be_bytes());
+    // The value is the seq, the last time, the samples, the bytes and the kind.
     for word in [1, time as u64, 1, bytes.len() as u64, 1] {
-        key.extend_from_slice(&word.to_le_bytes());
+        entry.extend_from_slice(&word.to_le_bytes());
     }
-    assert!(index.windows(key.len()).any(|w| w == key));
+    assert!(contains(&index, &entry));
 }

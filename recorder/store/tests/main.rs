@@ -1,4 +1,4 @@
-//! The tests of this crate from outside, as one program: each is a module below.
+//! The store's integration tests, built as one program. `common` has their fixtures.
 
 mod batches;
 mod budget;

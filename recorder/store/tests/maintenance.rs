@@ -1,11 +1,11 @@
-//! Compaction and deletion change nothing else, also if the process is killed.
+//! Tests that offline compaction and deletion change nothing else, also if the process is killed,
+//! and that they and repair work on a recording of format 1. `readable` counts the samples and
+//! values that a recording gives back.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::common::folder::{copy, files, readable};
-use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_skip::ChildProgram;
@@ -13,21 +13,30 @@ use tidewire_store::repair::{RepairOptions, repair};
 use tidewire_store::tables::compact;
 use tidewire_store::{Store, StoreError, StoreReader, verify};
 
-const DIR: &str = "TIDEWIRE_COMPACT_VICTIM";
+use crate::common::folder::{Readable, copy, files, readable};
+use crate::common::{
+    ALL, HOUR, Model, fast, fill, lazy, read, read_all, sample, vibration_payload, vibration_topic,
+};
 
-/// Rows and samples of a few days in many files, with late ones, and the last of them in the journal alone.
-fn scattered(dir: &Path) -> Model {
-    let (mut model, mut random) = (Model::new(), StdRng::seed_from_u64(2));
+const DIR_VARIABLE: &str = "TIDEWIRE_COMPACT_VICTIM";
+
+/// Records rows and samples in many files, with late rows, and leaves the last round in the journal
+/// alone. Each of seven hours has 50 samples, a nanosecond apart. Returns the rows.
+fn record_scattered(dir: &Path) -> Model {
+    let mut model = Model::new();
+    let mut random = StdRng::seed_from_u64(2);
     for round in 0..7 {
-        // Closed before they are compacted.
+        // The store closes before it can compact the files.
         let store = Store::open(dir, lazy()).unwrap();
         let topic = store.register_topic(&vibration_topic()).unwrap();
         let mut batch = store.batch();
         fill(&mut batch, &mut model, &mut random, 200, 0..=70);
         store.write(batch).unwrap();
-        for i in 0..50 {
-            let payload = vibration_payload("p", i);
-            store.append(topic, &sample("p", round * HOUR + i as i64, i, &payload)).unwrap();
+        for number in 0..50 {
+            let payload = vibration_payload("p", number);
+            store
+                .append(topic, &sample("p", round * HOUR + number as i64, number, &payload))
+                .unwrap();
         }
         if round == 6 {
             store.sync().unwrap();
@@ -37,61 +46,70 @@ fn scattered(dir: &Path) -> Model {
     model
 }
 
-fn blocks(dir: &Path) -> usize {
+fn count_files(dir: &Path) -> usize {
     files(&dir.join("parts")).len()
 }
 
 #[test]
 fn a_compacted_recording_has_the_same_in_fewer_bytes() {
     let dir = tempfile::tempdir().unwrap();
-    let model = scattered(dir.path());
+    let model = record_scattered(dir.path());
     let before = readable(dir.path());
-    let done = compact(dir.path(), |_| {}).unwrap();
-    assert!(done.after < done.before && done.files_after < done.files_before, "{done:?}");
-    assert_eq!(done.files_after, blocks(dir.path()));
-    assert!(done.files_after <= 2, "one for rows, one for samples: {done:?}");
+
+    let report = compact(dir.path(), |_| {}).unwrap();
+
+    assert!(report.after < report.before && report.files_after < report.files_before, "{report:?}");
+    assert_eq!(report.files_after, count_files(dir.path()));
+    assert!(report.files_after <= 2, "one for rows, one for samples: {report:?}");
     assert_eq!(verify(dir.path(), |_| {}).unwrap().problems, []);
-    assert_eq!(
-        (read(&StoreReader::open(dir.path()).unwrap().tables()), readable(dir.path())),
-        (model, before)
-    );
+    assert_eq!(read(&StoreReader::open(dir.path()).unwrap().tables()), model);
+    assert_eq!(readable(dir.path()), before);
+
     let again = compact(dir.path(), |_| {}).unwrap();
     assert_eq!(again.files_before, again.files_after);
+
     let _writer = Store::open(dir.path(), fast()).unwrap();
     assert!(matches!(compact(dir.path(), |_| {}), Err(StoreError::Locked { .. })));
 }
 
 /// The child process compacts a recording, unless it is killed first.
 fn victim() {
-    let dir = std::env::var(DIR).unwrap();
+    let dir = std::env::var(DIR_VARIABLE).unwrap();
     compact(dir, |_| {}).unwrap();
+}
+
+/// Runs the victim for `life`. Returns whether the kill came before it had finished.
+fn run_and_kill(program: &ChildProgram, dir: &Path, life: Duration) -> bool {
+    let mut command = program.command();
+    command.env(DIR_VARIABLE, dir).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut child = command.spawn().unwrap();
+    std::thread::sleep(life);
+    child.kill().unwrap();
+    child.wait().unwrap().code().is_none()
 }
 
 #[test]
 fn a_killed_compaction_changes_nothing() {
     let program = ChildProgram::new(victim);
-    let (dir, scratch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    scattered(dir.path());
+    let dir = tempfile::tempdir().unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    record_scattered(dir.path());
     let before = readable(dir.path());
-    let (mut random, mut killed) = (StdRng::seed_from_u64(9), 0);
+
+    let mut random = StdRng::seed_from_u64(9);
+    let mut killed = 0;
     for round in 0..10 {
-        let own = scratch.path().join(round.to_string());
-        copy(dir.path(), &own);
-        let mut child = program
-            .command()
-            .env(DIR, &own)
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        std::thread::sleep(Duration::from_micros(random.random_range(1000..60_000)));
-        child.kill().unwrap();
-        killed += usize::from(child.wait().unwrap().code().is_none());
-        assert_eq!(verify(&own, |_| {}).unwrap().problems, [], "round {round}");
-        assert_eq!(readable(&own), before, "round {round}");
-        compact(&own, |_| {}).unwrap();
-        assert_eq!(readable(&own), before, "round {round}");
-        std::fs::remove_dir_all(&own).unwrap();
+        let trial = scratch.path().join(round.to_string());
+        copy(dir.path(), &trial);
+
+        let life = Duration::from_micros(random.random_range(1000..60_000));
+        killed += usize::from(run_and_kill(&program, &trial, life));
+
+        assert_eq!(verify(&trial, |_| {}).unwrap().problems, [], "round {round}");
+        assert_eq!(readable(&trial), before, "round {round}");
+        compact(&trial, |_| {}).unwrap();
+        assert_eq!(readable(&trial), before, "round {round}");
+        std::fs::remove_dir_all(&trial).unwrap();
     }
     assert!(killed > 2, "{killed}");
 }
@@ -99,11 +117,13 @@ fn a_killed_compaction_changes_nothing() {
 #[test]
 fn samples_are_deleted_to_the_nanosecond() {
     let dir = tempfile::tempdir().unwrap();
-    scattered(dir.path());
+    record_scattered(dir.path());
     let times = |dir: &Path| -> Vec<i64> {
         read_all(dir, "vibration").iter().map(|sample| sample.info.source_time).collect()
     };
     let before = times(dir.path());
+
+    // The range has the last 40 samples of one hour, all of the next, and 5 of the third.
     let range = HOUR + 10..=3 * HOUR + 4;
     let store = Store::open(dir.path(), lazy()).unwrap();
     assert_eq!(store.delete_samples("vibration", &range).unwrap(), 40 + 50 + 5);
@@ -111,6 +131,7 @@ fn samples_are_deleted_to_the_nanosecond() {
     store.abandon();
     let left: Vec<i64> = before.into_iter().filter(|time| !range.contains(time)).collect();
     assert_eq!(times(dir.path()), left);
+
     let store = Store::open(dir.path(), lazy()).unwrap();
     assert_eq!(store.delete_samples("vibration", &ALL).unwrap(), left.len() as u64);
     assert_eq!(store.delete_samples("nothing", &ALL).unwrap(), 0);
@@ -119,8 +140,8 @@ fn samples_are_deleted_to_the_nanosecond() {
     assert_eq!(verify(dir.path(), |_| {}).unwrap().problems, []);
 }
 
-/// The recording of format 1 that the tests keep.
-fn format_1(to: &Path) -> std::path::PathBuf {
+/// Unpacks the archived recording of format 1, and returns its folder.
+fn unpack_format_1(to: &Path) -> std::path::PathBuf {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/formats/1/mixed.tar.zst");
     let plain = zstd::decode_all(&std::fs::read(archive).unwrap()[..]).unwrap();
     std::fs::write(to.join("plain.tar"), plain).unwrap();
@@ -129,57 +150,78 @@ fn format_1(to: &Path) -> std::path::PathBuf {
     to.join("format-1/mixed")
 }
 
+/// Truncates a file, flips a bit of it or overwrites a stretch, depending on the round.
+fn damage_shard(shard: &Path, round: usize, random: &mut StdRng) {
+    let mut bytes = std::fs::read(shard).unwrap();
+    let offset = random.random_range(0..bytes.len());
+    match round % 5 {
+        0 => bytes.truncate(offset),
+        1 => bytes[offset] ^= 1 << random.random_range(0..8),
+        _ => {
+            let end = bytes.len().min(offset + random.random_range(2..6000));
+            bytes[offset..end].iter_mut().for_each(|byte| *byte = random.random());
+        }
+    }
+    std::fs::write(shard, bytes).unwrap();
+}
+
+/// Damages and repairs copies of a recording, of which `before` can be read. A repair must keep
+/// what is readable, and report any loss.
+fn assert_repairs_damaged_copies(dir: &Path, scratch: &Path, before: Readable) {
+    let mut random = StdRng::seed_from_u64(21);
+    let mut lossy_rounds = 0;
+    for round in 0..40 {
+        let trial = scratch.join(round.to_string());
+        copy(dir, &trial);
+        let shards = files(&trial.join("shards"));
+        let shard = &shards[round % shards.len()];
+        damage_shard(shard, round, &mut random);
+        let when_damaged = readable(&trial);
+
+        let repaired = repair(&trial, &RepairOptions::default(), |_| {}).unwrap();
+
+        assert_eq!(repaired.left, [], "round {round}: {repaired:#?}");
+        assert_eq!(verify(&trial, |_| {}).unwrap().problems, []);
+        let when_repaired = readable(&trial);
+        assert!(
+            when_repaired.samples >= when_damaged.samples,
+            "round {round}: {when_damaged:?} {when_repaired:?} {repaired:#?}"
+        );
+        assert!(
+            when_repaired == before || repaired.damage.iter().any(|damage| !damage.is_lossless()),
+            "{repaired:#?}"
+        );
+        lossy_rounds += usize::from(when_repaired != before);
+
+        Store::open(&trial, fast()).unwrap().close().unwrap();
+        assert_eq!(readable(&trial), when_repaired);
+        std::fs::remove_dir_all(&trial).unwrap();
+    }
+    assert!(lossy_rounds > 5, "{lossy_rounds}");
+}
+
 #[test]
 fn a_recording_of_format_1_is_maintained_as_well() {
     let scratch = tempfile::tempdir().unwrap();
-    let dir = format_1(scratch.path());
+    let dir = unpack_format_1(scratch.path());
     let before = readable(&dir);
-    assert!(before.0 > 100);
-    let whole = scratch.path().join("whole");
-    copy(&dir, &whole);
-    let done = compact(&whole, |_| {}).unwrap();
-    assert!(done.after < done.before, "{done:?}");
-    assert_eq!((readable(&whole), verify(&whole, |_| {}).unwrap().problems), (before, vec![]));
+    assert!(before.samples > 100);
 
-    let mut random = StdRng::seed_from_u64(21);
-    let mut lost = 0;
-    for round in 0..40 {
-        let own = scratch.path().join(round.to_string());
-        copy(&dir, &own);
-        let shards = files(&own.join("shards"));
-        let shard = &shards[round % shards.len()];
-        let mut bytes = std::fs::read(shard).unwrap();
-        let at = random.random_range(0..bytes.len());
-        match round % 5 {
-            0 => bytes.truncate(at),
-            1 => bytes[at] ^= 1 << random.random_range(0..8),
-            _ => {
-                let end = bytes.len().min(at + random.random_range(2..6000));
-                bytes[at..end].iter_mut().for_each(|byte| *byte = random.random());
-            }
-        }
-        std::fs::write(shard, bytes).unwrap();
-        let could = readable(&own);
-        let repaired = repair(&own, &RepairOptions::default(), |_| {}).unwrap();
-        assert_eq!(repaired.left, [], "round {round}: {repaired:#?}");
-        assert_eq!(verify(&own, |_| {}).unwrap().problems, []);
-        let now = readable(&own);
-        assert!(now.0 >= could.0, "round {round}: {could:?} {now:?} {repaired:#?}");
-        assert!(
-            now == before || repaired.damage.iter().any(|it| !it.is_lossless()),
-            "{repaired:#?}"
-        );
-        lost += usize::from(now != before);
-        Store::open(&own, fast()).unwrap().close().unwrap();
-        assert_eq!(readable(&own), now);
-        std::fs::remove_dir_all(&own).unwrap();
-    }
-    assert!(lost > 5, "{lost}");
+    let compacted = scratch.path().join("whole");
+    copy(&dir, &compacted);
+    let report = compact(&compacted, |_| {}).unwrap();
+    assert!(report.after < report.before, "{report:?}");
+    assert_eq!(
+        (readable(&compacted), verify(&compacted, |_| {}).unwrap().problems),
+        (before, vec![])
+    );
+
+    assert_repairs_damaged_copies(&dir, scratch.path(), before);
 
     let store = Store::open(&dir, fast()).unwrap();
-    let gone = store.delete_samples("seal", &ALL).unwrap();
+    let deleted = store.delete_samples("seal", &ALL).unwrap();
     store.close().unwrap();
-    assert!(gone > 0);
-    assert_eq!(readable(&dir).0, before.0 - gone);
+    assert!(deleted > 0);
+    assert_eq!(readable(&dir).samples, before.samples - deleted);
     assert_eq!(verify(&dir, |_| {}).unwrap().problems, []);
 }

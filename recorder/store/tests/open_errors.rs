@@ -1,12 +1,14 @@
-//! What a store does not open, and its errors.
+//! Tests which folders, manifests and options a store refuses to open, and what its errors say.
 
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::common::*;
 use tidewire_store::{Manifest, Store, StoreError, StoreOptions, StoreReader, TopicMeta, verify};
 
+use crate::common::{fast, sample};
+
+/// Changes the format version in the manifest of a new recording.
 fn set_format(dir: &Path, version: &str) {
     let path = dir.join("tidewire.json");
     let text = fs::read_to_string(&path).unwrap();
@@ -18,6 +20,7 @@ fn a_recording_from_a_newer_version_is_refused_with_a_remedy() {
     let dir = tempfile::tempdir().unwrap();
     Store::open(dir.path(), fast()).unwrap().close().unwrap();
     set_format(dir.path(), "7");
+
     for error in [
         Store::open(dir.path(), fast()).unwrap_err(),
         StoreReader::open(dir.path()).unwrap_err(),
@@ -36,12 +39,16 @@ fn a_malformed_manifest_is_refused_with_its_path() {
     Store::open(dir.path(), fast()).unwrap().close().unwrap();
     let path = dir.path().join("tidewire.json");
     let good = fs::read_to_string(&path).unwrap();
-    for bad in ["", "{", "[]", &good.replace("3600", "0"), &good.replace("tidewire rec", "x")] {
+    let zero_period = good.replace("3600", "0");
+    let other_kind = good.replace("tidewire rec", "x");
+
+    for bad in ["", "{", "[]", &zero_period, &other_kind] {
         fs::write(&path, bad).unwrap();
         let error = StoreReader::open(dir.path()).unwrap_err();
         assert!(matches!(error, StoreError::Manifest { .. }), "{error}");
         assert!(error.to_string().contains("tidewire.json"), "{error}");
     }
+
     fs::write(&path, &good).unwrap();
     assert_eq!(Manifest::read(dir.path()).unwrap().period_s, 3600);
 }
@@ -51,8 +58,10 @@ fn a_folder_that_is_no_recording_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let error = StoreReader::open(dir.path()).unwrap_err();
     assert!(matches!(error, StoreError::NotARecording { .. }));
+
     let error = StoreReader::open(dir.path().join("nowhere")).unwrap_err();
     assert!(matches!(error, StoreError::NotARecording { .. }));
+
     fs::write(dir.path().join("letters.txt"), "dear").unwrap();
     let error = Store::open(dir.path(), fast()).unwrap_err();
     assert!(matches!(error, StoreError::NotEmpty { .. }), "{error}");
@@ -63,10 +72,13 @@ fn a_folder_that_is_no_recording_is_reported() {
 fn a_second_writer_learns_the_lock_holder() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), fast()).unwrap();
+
     let error = Store::open(dir.path(), fast()).unwrap_err();
     let text = error.to_string();
     assert!(matches!(error, StoreError::Locked { .. }));
     assert!(text.contains(&format!("process {} is recording", std::process::id())), "{text}");
+
+    // The lock keeps no reader out, and ends with its holder.
     let reader = StoreReader::open(dir.path()).unwrap();
     assert_eq!(reader.topics(), []);
     drop(store);
@@ -81,6 +93,7 @@ fn options_that_cannot_work_are_named() {
         StoreOptions { period: Duration::ZERO, ..fast() },
         StoreOptions { block_bytes: 0, ..fast() },
     ];
+
     for options in bad {
         let error = Store::open(dir.path(), options).unwrap_err();
         assert!(matches!(error, StoreError::Option { .. }), "{error}");
@@ -89,10 +102,13 @@ fn options_that_cannot_work_are_named() {
 
 #[test]
 fn ids_of_another_store_and_closed_stores_are_refused() {
-    let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let first = Store::open(one.path(), fast()).unwrap();
+    let first_dir = tempfile::tempdir().unwrap();
+    let second_dir = tempfile::tempdir().unwrap();
+    let first = Store::open(first_dir.path(), fast()).unwrap();
     let id = first.register_topic(&TopicMeta::raw("a", "A")).unwrap();
-    let second = Store::open(two.path(), fast()).unwrap();
+    let second = Store::open(second_dir.path(), fast()).unwrap();
+
     let error = second.append(id, &sample("p", 0, 0, b"")).unwrap_err();
+
     assert!(matches!(error, StoreError::UnknownTopicId(0)));
 }

@@ -1,4 +1,7 @@
-//! More samples than the disk or the encoders can take: commits that bypass the journal, and compression that is deferred.
+//! Tests a store that gets more samples than the disk or the encoders can take.
+//!
+//! When the journal is behind, a commit bypasses it and writes a sample file directly, and
+//! compression is deferred until later. The backlog here is so small that one picture causes this.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,25 +15,26 @@ use rand::{RngCore, SeedableRng};
 use tidewire_idl::Sample;
 use tidewire_store::files::{Files, LogFile, OsFiles};
 use tidewire_store::{
-    Scan, Store, StoreOptions, StoreReader, TableName, TopicId, TopicMeta, Value, verify,
+    Kind, Scan, Store, StoreOptions, StoreReader, TableName, TopicId, TopicMeta, Value, verify,
 };
 
-use crate::common::*;
+use crate::common::folder;
+use crate::common::{lazy, read_all, sample, scan_all};
 
 const PICTURE_BYTES: usize = 200_000;
 
 /// Counts journal segments, and can fail or copy the recording when a sample file gets its name.
 #[derive(Debug, Default)]
-struct Disk {
+struct WatchedDisk {
     segments: AtomicUsize,
     refuses_sample_files: AtomicBool,
     /// Where to copy the recording, as a crash before the index lists the file would leave it.
     crash_copy: Mutex<Option<PathBuf>>,
 }
 
-impl Files for Disk {
+impl Files for WatchedDisk {
     fn create(&self, path: &Path) -> io::Result<Box<dyn LogFile>> {
-        if path.extension().is_some_and(|it| it == "twj") {
+        if path.extension().is_some_and(|extension| extension == "twj") {
             self.segments.fetch_add(1, Ordering::SeqCst);
         }
         OsFiles.create(path)
@@ -45,13 +49,13 @@ impl Files for Disk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let is_sample_file = to.extension().is_some_and(|it| it == "tws");
+        let is_sample_file = to.extension().is_some_and(|extension| extension == "tws");
         if is_sample_file && self.refuses_sample_files.load(Ordering::SeqCst) {
             return Err(io::Error::other("the disk fails"));
         }
         OsFiles.rename(from, to)?;
         if is_sample_file && let Some(copy) = self.crash_copy.lock().take() {
-            copy_folder(to.parent().unwrap().parent().unwrap(), &copy);
+            folder::copy(to.parent().unwrap().parent().unwrap(), &copy);
         }
         Ok(())
     }
@@ -65,19 +69,8 @@ impl Files for Disk {
     }
 }
 
-fn copy_folder(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
-        if entry.path().is_dir() {
-            copy_folder(&entry.path(), &to.join(entry.file_name()));
-        } else {
-            std::fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
-        }
-    }
-}
-
 /// One picture is enough to put the journal behind.
-fn options(disk: &Arc<Disk>) -> StoreOptions {
+fn options(disk: &Arc<WatchedDisk>) -> StoreOptions {
     StoreOptions {
         max_backlog_bytes: 2 * PICTURE_BYTES,
         block_bytes: 64 << 10,
@@ -86,14 +79,14 @@ fn options(disk: &Arc<Disk>) -> StoreOptions {
     }
 }
 
-/// A store that compacts only when it is told to.
-fn open(dir: &Path, disk: &Arc<Disk>) -> (Store, TopicId) {
+/// Opens a store that compacts only when it is told to.
+fn open(dir: &Path, disk: &Arc<WatchedDisk>) -> (Store, TopicId) {
     let store = Store::open_simulated(dir, options(disk), Arc::default()).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("camera", "Picture")).unwrap();
     (store, topic)
 }
 
-/// Noise of three bits a byte.
+/// Returns a large sample of noise. Three bits of each byte are random, so it can be compressed.
 fn picture(number: u64) -> Sample {
     let mut bytes = vec![0; PICTURE_BYTES];
     StdRng::seed_from_u64(number).fill_bytes(&mut bytes);
@@ -101,7 +94,7 @@ fn picture(number: u64) -> Sample {
     sample("left", number as i64, number, &bytes)
 }
 
-fn small(number: u64) -> Sample {
+fn small_sample(number: u64) -> Sample {
     sample("left", number as i64, number, b"small")
 }
 
@@ -125,6 +118,7 @@ fn record_while_behind(dir: &Path) -> Vec<Sample> {
     samples
 }
 
+/// Asserts that a recording has exactly these samples and no damage, before and after a recovery.
 fn assert_recovers(dir: &Path, samples: &[Sample]) {
     assert!(read_all(dir, "camera") == samples);
     assert_eq!(verify(dir, |_| {}).unwrap().problems, []);
@@ -136,11 +130,15 @@ fn assert_recovers(dir: &Path, samples: &[Sample]) {
 
 #[test]
 fn samples_that_bypass_the_journal_are_written_once_and_survive_a_crash() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::<Disk>::default());
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Arc::<WatchedDisk>::default();
     let (store, topic) = open(dir.path(), &disk);
-    let samples = [picture(0), picture(1), small(2), picture(3), small(4), small(5)];
+    let samples =
+        [picture(0), picture(1), small_sample(2), picture(3), small_sample(4), small_sample(5)];
+
     commit_each(&store, topic, &samples[..2]);
     assert_eq!(disk.segments.load(Ordering::SeqCst), 0);
+
     let mut follower = StoreReader::open(dir.path()).unwrap();
     for end in 3..=samples.len() {
         commit_each(&store, topic, &samples[end - 1..end]);
@@ -149,33 +147,40 @@ fn samples_that_bypass_the_journal_are_written_once_and_survive_a_crash() {
     }
     assert_eq!(follower.problems(), []);
     assert_eq!(disk.segments.load(Ordering::SeqCst), 2, "one for each run of small samples");
+
     store.abandon();
     assert_recovers(dir.path(), &samples);
 }
 
 #[test]
 fn a_crash_before_the_file_is_listed_loses_only_its_samples_and_is_no_damage() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::<Disk>::default());
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Arc::<WatchedDisk>::default();
     let (store, topic) = open(dir.path(), &disk);
     let samples = [picture(0), picture(1)];
     commit_each(&store, topic, &samples[..1]);
+
     let copy = tempfile::tempdir().unwrap();
     *disk.crash_copy.lock() = Some(copy.path().to_owned());
     commit_each(&store, topic, &samples[1..]);
+
     assert_recovers(copy.path(), &samples[..1]);
 }
 
 #[test]
 fn an_index_from_before_a_bypass_is_noticed_and_rebuilt() {
-    let (dir, old) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let old_index = tempfile::tempdir().unwrap();
     let (store, topic) = open(dir.path(), &Arc::default());
-    let samples = [picture(0), picture(1), small(2)];
+    let samples = [picture(0), picture(1), small_sample(2)];
     commit_each(&store, topic, &samples[..1]);
-    copy_folder(&dir.path().join("index"), old.path());
+    folder::copy(&dir.path().join("index"), old_index.path());
     commit_each(&store, topic, &samples[1..]);
     store.abandon();
-    copy_folder(old.path(), &dir.path().join("index"));
+
+    folder::copy(old_index.path(), &dir.path().join("index"));
     let store = Store::open(dir.path(), lazy()).unwrap();
+
     assert_eq!(store.recovery().problems.len(), 1);
     store.close().unwrap();
     assert!(read_all(dir.path(), "camera") == samples);
@@ -183,12 +188,15 @@ fn an_index_from_before_a_bypass_is_noticed_and_rebuilt() {
 
 #[test]
 fn a_batch_whose_file_cannot_be_written_goes_to_the_journal() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::<Disk>::default());
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Arc::<WatchedDisk>::default();
     let (store, topic) = open(dir.path(), &disk);
     disk.refuses_sample_files.store(true, Ordering::SeqCst);
-    let samples = [picture(0), small(1), picture(2)];
+
+    let samples = [picture(0), small_sample(1), picture(2)];
     commit_each(&store, topic, &samples);
     store.abandon();
+
     assert_recovers(dir.path(), &samples);
 }
 
@@ -198,13 +206,16 @@ fn buffered_rows_keep_the_journal() {
     let (store, topic) = open(dir.path(), &Arc::default());
     let mut batch = store.batch();
     let rows = batch.rows(&TableName::new("rows"));
-    let (series, column) = (rows.series([]), rows.column("v", Value::Integer(0).kind()));
+    let series = rows.series([]);
+    let column = rows.column("v", Kind::Integer);
     rows.set(column, Value::Integer(1));
     rows.end(series, 1);
     store.write(batch).unwrap();
+
     let samples = [picture(0), picture(1)];
     commit_each(&store, topic, &samples);
     store.abandon();
+
     assert_recovers(dir.path(), &samples);
     assert_eq!(Store::open(dir.path(), lazy()).unwrap().stats().rows, 1);
 }
@@ -219,6 +230,7 @@ fn a_reopened_store_compresses_deferred_samples_by_itself_and_only_once() {
     store.close().unwrap();
     assert!(deferred_bytes >= 3 * PICTURE_BYTES as u64);
 
+    // This store has its background threads.
     let store = Store::open(dir.path(), lazy()).unwrap();
     let is_done = || store.deferred_compression().done_bytes == deferred_bytes;
     tidewire_skip::until_within(Duration::from_secs(60), "the compression", is_done);
@@ -242,7 +254,9 @@ fn a_reader_finds_the_samples_of_files_that_were_compressed_or_merged_meanwhile(
     commit_each(&store, topic, &later);
     samples.extend(later);
     let reader = StoreReader::open(dir.path()).unwrap();
+
     store.maintain().unwrap();
+
     assert_eq!(store.deferred_compression().waiting_bytes, 0);
     assert!(scan_all(&reader, "camera") == samples);
     let chunks = reader.scan(&Scan::topic("camera")).unwrap();
@@ -256,6 +270,7 @@ fn samples_that_compress_well_do_not_fill_the_journal() {
     let store = Store::open(dir.path(), options).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("camera", "Picture")).unwrap();
     let has_file = || std::fs::read_dir(dir.path().join("parts")).unwrap().next().is_some();
+
     let mut number = 0;
     while !has_file() {
         assert!(number < 300, "20 MB are in the journal alone");

@@ -1,5 +1,7 @@
-//! Recordings with flipped, overwritten, cut and missing bytes become whole again, and lose no more than what cannot be
-//! read; also when the repair is killed.
+//! Tests `repair` on copies of a recording with flipped, overwritten, truncated and missing bytes.
+//!
+//! Each must become whole again and lose only what cannot be read, also if the repair is killed.
+//! `readable` counts the samples and values that a recording gives back.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -7,28 +9,31 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use crate::common::folder::{copy, files, parts, readable};
-use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_skip::ChildProgram;
 use tidewire_store::repair::{RepairOptions, Repaired, repair};
 use tidewire_store::{Scan, Store, StoreError, StoreReader, TopicMeta, verify};
 
-const DIR: &str = "TIDEWIRE_REPAIR_VICTIM";
+use crate::common::folder::{copy, files, parts, readable};
+use crate::common::{
+    HOUR, Model, fast, fill, lazy, sample, vibration, vibration_payload, vibration_topic,
+};
+
+const DIR_VARIABLE: &str = "TIDEWIRE_REPAIR_VICTIM";
 const SAMPLES: u64 = 1200;
 
-/// Samples of two points and rows of three tables, in files and in the journal, as a killed recorder leaves them.
-fn recording(dir: &Path) {
+/// Records samples of two points and rows of three tables, in files and in the journal, as a killed
+/// recorder leaves them.
+fn record_and_crash(dir: &Path) {
     let store = Store::open(dir, lazy()).unwrap();
     let topic = store.register_topic(&vibration_topic()).unwrap();
     let mut random = StdRng::seed_from_u64(3);
-    for i in 0..SAMPLES {
-        let point = ["a", "b"][i as usize % 2];
-        store
-            .append(topic, &sample(point, i as i64 * HOUR, i, &vibration_payload(point, i)))
-            .unwrap();
-        if i % 400 == 0 {
+    for number in 0..SAMPLES {
+        let point = ["a", "b"][number as usize % 2];
+        let payload = vibration_payload(point, number);
+        store.append(topic, &sample(point, number as i64 * HOUR, number, &payload)).unwrap();
+        if number % 400 == 0 {
             let mut batch = store.batch();
             fill(&mut batch, &mut Model::new(), &mut random, 3000, 0..=2000);
             store.write(batch).unwrap();
@@ -44,7 +49,8 @@ fn options() -> RepairOptions {
     RepairOptions { types: vec![vibration()], ..RepairOptions::default() }
 }
 
-fn whole(dir: &Path) -> Repaired {
+/// Repairs a recording, and asserts that no problem is left.
+fn repair_fully(dir: &Path) -> Repaired {
     let repaired = repair(dir, &options(), |_| {}).unwrap();
     assert_eq!(repaired.left, [], "{:#?}", repaired.damage);
     assert_eq!(verify(dir, |_| {}).unwrap().problems, []);
@@ -53,43 +59,49 @@ fn whole(dir: &Path) -> Repaired {
 
 #[test]
 fn one_flipped_bit_anywhere_costs_nothing() {
-    let (dir, scratch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    recording(dir.path());
+    let dir = tempfile::tempdir().unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    record_and_crash(dir.path());
     let before = readable(dir.path());
-    assert_eq!(before.0, SAMPLES);
+    assert_eq!(before.samples, SAMPLES);
+
     let mut random = StdRng::seed_from_u64(11);
-    let (mut seen, mut lost) = (0, 0);
+    let mut detected = 0;
+    let mut lost = 0;
     for round in 0..32 {
-        let own = scratch.path().join(round.to_string());
-        copy(dir.path(), &own);
-        let files = files(&own);
+        let trial = scratch.path().join(round.to_string());
+        copy(dir.path(), &trial);
+        let files = files(&trial);
         let file = &files[round % files.len()];
         let mut bytes = fs::read(file).unwrap();
-        let at = random.random_range(0..bytes.len());
-        bytes[at] ^= 1 << random.random_range(0..8);
+        let offset = random.random_range(0..bytes.len());
+        bytes[offset] ^= 1 << random.random_range(0..8);
         fs::write(file, bytes).unwrap();
-        let repaired = whole(&own);
-        seen += usize::from(!repaired.damage.is_empty());
+
+        let repaired = repair_fully(&trial);
+
+        detected += usize::from(!repaired.damage.is_empty());
         // The manifest has no checksum, and LMDB's pages have none.
-        let after = readable(&own);
-        assert_eq!(after, before, "{} at {at}: {repaired:#?}", file.display());
+        let after = readable(&trial);
+        assert_eq!(after, before, "{} at {offset}: {repaired:#?}", file.display());
         lost += repaired.damage.iter().filter(|damage| !damage.is_lossless()).count();
-        fs::remove_dir_all(&own).unwrap();
+        fs::remove_dir_all(&trial).unwrap();
     }
-    assert!(seen > 15, "{seen}");
+
+    assert!(detected > 15, "{detected}");
     assert_eq!(lost, 0);
 }
 
 /// Overwrites, cuts or removes a file, as a dying disk or a careless hand does.
-fn damage(file: &Path, random: &mut StdRng) {
+fn damage_at_random(file: &Path, random: &mut StdRng) {
     let mut bytes = fs::read(file).unwrap();
-    let at = random.random_range(0..bytes.len());
+    let offset = random.random_range(0..bytes.len());
     match random.random_range(0..8) {
         0 => return fs::remove_file(file).unwrap(),
-        1 | 2 => bytes.truncate(at),
+        1 | 2 => bytes.truncate(offset),
         _ => {
-            let end = bytes.len().min(at + random.random_range(2..5000));
-            bytes[at..end].iter_mut().for_each(|byte| *byte = random.random());
+            let end = bytes.len().min(offset + random.random_range(2..5000));
+            bytes[offset..end].iter_mut().for_each(|byte| *byte = random.random());
         }
     }
     fs::write(file, bytes).unwrap();
@@ -97,37 +109,45 @@ fn damage(file: &Path, random: &mut StdRng) {
 
 #[test]
 fn what_can_be_read_stays_and_what_cannot_is_counted() {
-    let (dir, scratch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    recording(dir.path());
+    let dir = tempfile::tempdir().unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    record_and_crash(dir.path());
+
     let mut random = StdRng::seed_from_u64(5);
     for round in 0..48 {
-        let own = scratch.path().join(round.to_string());
-        copy(dir.path(), &own);
-        let files = files(&own);
+        let trial = scratch.path().join(round.to_string());
+        copy(dir.path(), &trial);
+        let files = files(&trial);
         let file = &files[round % files.len()];
-        damage(file, &mut random);
-        let is_there = file.exists();
-        let before = readable(&own);
-        let dry = repair(&own, &RepairOptions { dry_run: true, ..options() }, |_| {}).unwrap();
-        assert!(!own.join("damaged").exists());
-        let repaired = whole(&own);
+        damage_at_random(file, &mut random);
+        let file_exists = file.exists();
+        let before = readable(&trial);
+
+        // A dry run finds the same damage, and moves nothing aside.
+        let dry = repair(&trial, &RepairOptions { dry_run: true, ..options() }, |_| {}).unwrap();
+        assert!(!trial.join("damaged").exists());
+        let repaired = repair_fully(&trial);
         assert_eq!(dry.damage.len(), repaired.damage.len(), "{dry:#?} {repaired:#?}");
-        let after = readable(&own);
-        let what = format!("round {round}, {}: {before:?} {after:?} {repaired:#?}", file.display());
-        assert!(after.0 >= before.0 && after.1 >= before.1, "{what}");
+
+        let after = readable(&trial);
+        let context =
+            format!("round {round}, {}: {before:?} {after:?} {repaired:#?}", file.display());
+        assert!(after.samples >= before.samples && after.values >= before.values, "{context}");
         let reported: u64 = repaired.damage.iter().map(|damage| damage.samples).sum();
         // A missing end of the journal cannot be detected.
         let is_journal = file.extension().is_some_and(|kind| kind == "twj");
-        assert!(is_journal || after.0 + reported >= SAMPLES, "{what}");
-        // What it was is there.
-        if let Some(aside) = repaired.aside.as_ref().filter(|_| is_there) {
-            assert!(aside.join(file.strip_prefix(&own).unwrap()).exists(), "{what}");
+        assert!(is_journal || after.samples + reported >= SAMPLES, "{context}");
+
+        // The damaged original is kept.
+        if file_exists && let Some(aside) = &repaired.aside {
+            assert!(aside.join(file.strip_prefix(&trial).unwrap()).exists(), "{context}");
         }
-        assert_eq!(repair(&own, &options(), |_| {}).unwrap(), Repaired::default());
-        // It can be written to.
-        Store::open(&own, fast()).unwrap().close().unwrap();
-        assert_eq!(readable(&own), after);
-        fs::remove_dir_all(&own).unwrap();
+
+        // A second repair has nothing to do, and a writer can open the recording.
+        assert_eq!(repair(&trial, &options(), |_| {}).unwrap(), Repaired::default());
+        Store::open(&trial, fast()).unwrap().close().unwrap();
+        assert_eq!(readable(&trial), after);
+        fs::remove_dir_all(&trial).unwrap();
     }
 }
 
@@ -135,6 +155,7 @@ fn what_can_be_read_stays_and_what_cannot_is_counted() {
 fn a_recording_that_is_being_written_is_left_alone() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), fast()).unwrap();
+
     for dry_run in [true, false] {
         let error =
             repair(dir.path(), &RepairOptions { dry_run, ..options() }, |_| {}).unwrap_err();
@@ -143,53 +164,64 @@ fn a_recording_that_is_being_written_is_left_alone() {
     drop(store);
 }
 
-/// Repairs a recording and dies somewhere in between.
+/// The child process repairs a recording, unless it is killed first.
 fn victim() {
-    let dir = std::env::var(DIR).unwrap();
+    let dir = std::env::var(DIR_VARIABLE).unwrap();
     repair(dir, &options(), |_| {}).unwrap();
     std::io::stdout().write_all(b"repaired\n").unwrap();
+}
+
+/// Runs the victim for `life`. Returns whether the kill came before it had finished.
+fn run_and_kill(program: &ChildProgram, dir: &Path, life: Duration) -> bool {
+    let mut command = program.command();
+    command.env(DIR_VARIABLE, dir).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut child = command.spawn().unwrap();
+    std::thread::sleep(life);
+    child.kill().unwrap();
+    child.wait().unwrap().code().is_none()
+}
+
+fn overwrite_middle(file: &Path) {
+    let mut bytes = fs::read(file).unwrap();
+    let start = bytes.len() / 2;
+    let end = bytes.len().min(start + 40);
+    bytes[start..end].fill(0x55);
+    fs::write(file, bytes).unwrap();
 }
 
 #[test]
 fn a_repair_that_is_killed_loses_nothing() {
     let program = ChildProgram::new(victim);
-    let (dir, scratch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    recording(dir.path());
+    let dir = tempfile::tempdir().unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    record_and_crash(dir.path());
     let mut random = StdRng::seed_from_u64(8);
     // Several files are damaged, so that there is much to do.
     for file in files(dir.path()).iter().filter(|file| !file.ends_with("tidewire.json")) {
-        let len = fs::metadata(file).unwrap().len();
-        let mut bytes = fs::read(file).unwrap();
-        let at = len as usize / 2;
-        bytes[at..(at + 40).min(len as usize)].fill(0x55);
-        fs::write(file, bytes).unwrap();
+        overwrite_middle(file);
     }
-    let whole_way = scratch.path().join("whole");
-    copy(dir.path(), &whole_way);
-    let expected = whole(&whole_way);
-    let left = readable(&whole_way);
-    assert!(expected.damage.len() > 3 && left.0 > 0 && left.1 > 0);
+
+    // An uninterrupted repair shows what can be saved.
+    let uninterrupted = scratch.path().join("whole");
+    copy(dir.path(), &uninterrupted);
+    let expected = repair_fully(&uninterrupted);
+    let left = readable(&uninterrupted);
+    assert!(expected.damage.len() > 3 && left.samples > 0 && left.values > 0);
+
     let mut killed = 0;
     for round in 0..12 {
-        let own = scratch.path().join(round.to_string());
-        copy(dir.path(), &own);
+        let trial = scratch.path().join(round.to_string());
+        copy(dir.path(), &trial);
         for _ in 0..3 {
-            let mut child = program
-                .command()
-                .env(DIR, &own)
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .spawn()
-                .unwrap();
-            std::thread::sleep(Duration::from_micros(random.random_range(1000..40_000)));
-            child.kill().unwrap();
-            killed += usize::from(child.wait().unwrap().code().is_none());
+            let life = Duration::from_micros(random.random_range(1000..40_000));
+            killed += usize::from(run_and_kill(&program, &trial, life));
         }
-        let repaired = repair(&own, &options(), |_| {}).unwrap();
+
+        let repaired = repair(&trial, &options(), |_| {}).unwrap();
         assert_eq!(repaired.left, []);
-        assert_eq!(verify(&own, |_| {}).unwrap().problems, []);
-        assert_eq!(readable(&own), left, "round {round}");
-        fs::remove_dir_all(&own).unwrap();
+        assert_eq!(verify(&trial, |_| {}).unwrap().problems, []);
+        assert_eq!(readable(&trial), left, "round {round}");
+        fs::remove_dir_all(&trial).unwrap();
     }
     assert!(killed > 8, "{killed}");
 }
@@ -197,14 +229,16 @@ fn a_repair_that_is_killed_loses_nothing() {
 #[test]
 fn a_lost_type_is_found_again() {
     let dir = tempfile::tempdir().unwrap();
-    recording(dir.path());
+    record_and_crash(dir.path());
     Store::open(dir.path(), lazy()).unwrap().close().unwrap();
     fs::remove_file(dir.path().join("catalog.twl")).unwrap();
-    let blind = repair(dir.path(), &RepairOptions::default(), |_| {}).unwrap();
-    assert!(blind.left[0].remedy.contains("--types"), "{blind:#?}");
-    assert_eq!(readable(dir.path()).0, 0);
-    whole(dir.path());
-    assert_eq!(readable(dir.path()).0, SAMPLES);
+
+    let without_types = repair(dir.path(), &RepairOptions::default(), |_| {}).unwrap();
+    assert!(without_types.left[0].remedy.contains("--types"), "{without_types:#?}");
+    assert_eq!(readable(dir.path()).samples, 0);
+
+    repair_fully(dir.path());
+    assert_eq!(readable(dir.path()).samples, SAMPLES);
     let reader = StoreReader::open(dir.path()).unwrap();
     assert_eq!(reader.topics()[0].meta.descriptor, Some(vibration()));
 }
@@ -230,9 +264,14 @@ fn a_damaged_block_of_a_lost_type_costs_only_its_own_samples() {
     let store = Store::open(dir.path(), lazy()).unwrap();
     let typed = store.register_topic(&vibration_topic()).unwrap();
     let raw = store.register_topic(&TopicMeta::raw("raw", "Raw")).unwrap();
-    for i in 0..100 {
+    for number in 0..100 {
         for (topic, point) in [(typed, "a"), (typed, "b"), (raw, "c")] {
-            store.append(topic, &sample(point, i as i64, i, &vibration_payload(point, i))).unwrap();
+            store
+                .append(
+                    topic,
+                    &sample(point, number as i64, number, &vibration_payload(point, number)),
+                )
+                .unwrap();
         }
     }
     store.close().unwrap();
@@ -240,24 +279,26 @@ fn a_damaged_block_of_a_lost_type_costs_only_its_own_samples() {
     overwrite_first_block(dir.path(), "raw");
     fs::remove_file(dir.path().join("catalog.twl")).unwrap();
 
-    let blind = repair(dir.path(), &RepairOptions::default(), |_| {}).unwrap();
+    let without_types = repair(dir.path(), &RepairOptions::default(), |_| {}).unwrap();
     repair(dir.path(), &options(), |_| {}).unwrap();
-    assert_eq!(readable(dir.path()).0, 100, "{blind:#?}");
+    assert_eq!(readable(dir.path()).samples, 100, "{without_types:#?}");
 }
 
 #[test]
 fn a_missing_manifest_is_rebuilt() {
     let dir = tempfile::tempdir().unwrap();
-    recording(dir.path());
+    record_and_crash(dir.path());
     let before = readable(dir.path());
     fs::remove_file(dir.path().join("tidewire.json")).unwrap();
-    assert_eq!(whole(dir.path()).damage[0].what.split(';').next(), Some("it is missing"));
+
+    assert_eq!(repair_fully(dir.path()).damage[0].what.split(';').next(), Some("it is missing"));
     assert_eq!(readable(dir.path()), before);
+
     // A torn write at the end of the journal is no damage, and goes all the same.
     let dir = tempfile::tempdir().unwrap();
-    recording(dir.path());
+    record_and_crash(dir.path());
     let segment = files(&dir.path().join("journal")).pop().unwrap();
     OpenOptions::new().append(true).open(segment).unwrap().write_all(&[9; 50]).unwrap();
-    assert!(whole(dir.path()).damage.iter().all(|damage| damage.is_lossless()));
+    assert!(repair_fully(dir.path()).damage.iter().all(|damage| damage.is_lossless()));
     assert_eq!(readable(dir.path()), before);
 }

@@ -1,4 +1,8 @@
-//! Replicas that hold old volumes for each other, checked against a map.
+//! Tests replicas that hold old data for each other, against maps of the expected rows and samples.
+//!
+//! A volume is the data before some time. A replica may offload a volume that a peer holds, and
+//! then borrows the peer's files to read it. The replicas here are stores in one process, and the
+//! test applies each change to all of them, as a cluster's log would.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Debug;
@@ -7,9 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::common::{
-    ALL, HOUR, Model, fast, fill, read, sample, vibration_payload, vibration_topic,
-};
 use parking_lot::{Mutex, RwLock};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -18,8 +19,12 @@ use tidewire_store::replication::{Change, IdempotencyKey, Replicator, Samples, W
 use tidewire_store::volumes::{RemoteFile, RemoteFiles};
 use tidewire_store::{Scan, Store, StoreError, StoreReader, TableName};
 
+use crate::common::{
+    ALL, HOUR, Model, count_samples, fast, fill, read, sample, vibration_payload, vibration_topic,
+};
+
 /// Payloads by point, time and sequence number.
-type SeriesSummary = BTreeMap<(String, i64, u64), Vec<u8>>;
+type SampleModel = BTreeMap<(String, i64, u64), Vec<u8>>;
 
 #[derive(Debug, Default)]
 struct Peers {
@@ -32,8 +37,10 @@ struct Peers {
 #[derive(Debug)]
 struct PeerAccess {
     peers: Arc<Peers>,
+    /// The index of this store among the peers.
     own: usize,
-    known: Mutex<HashMap<u64, (u64, RemoteFiles)>>,
+    /// The files of each borrowed volume, with the epoch in which they are valid.
+    borrowed: Mutex<HashMap<u64, (u64, RemoteFiles)>>,
 }
 
 impl Replicator for PeerAccess {
@@ -47,21 +54,24 @@ impl Replicator for PeerAccess {
 
     fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
         let epoch = self.peers.epoch.load(Ordering::Acquire);
-        let mut known = self.known.lock();
-        if let Some((_, remote_files)) = known.get(&volume).filter(|(then, _)| *then == epoch) {
+        let mut borrowed = self.borrowed.lock();
+        if let Some((_, remote_files)) = borrowed.get(&volume).filter(|(then, _)| *then == epoch) {
             return Ok(remote_files.clone());
         }
-        for (at, store) in self.peers.stores.iter().enumerate().filter(|(at, _)| *at != self.own) {
+
+        for (replica, store) in
+            self.peers.stores.iter().enumerate().filter(|(replica, _)| *replica != self.own)
+        {
             let store = store.read().clone();
             let served = store.map(|store| store.serve_volume(volume).unwrap());
             if let Some(served) = served.flatten() {
                 let remote = |(item, file)| RemoteFile {
                     item,
-                    path: format!("store {at}, volume {volume}").into(),
+                    path: format!("store {replica}, volume {volume}").into(),
                     file: Arc::new(file),
                 };
                 let remote_files: RemoteFiles = Arc::new(served.into_iter().map(remote).collect());
-                known.insert(volume, (epoch, remote_files.clone()));
+                borrowed.insert(volume, (epoch, remote_files.clone()));
                 return Ok(remote_files);
             }
         }
@@ -69,13 +79,17 @@ impl Replicator for PeerAccess {
     }
 }
 
+/// The ID of the first volume, and the distance between the IDs of later ones.
+const VOLUME_ID_STEP: u64 = 3;
+
+/// The replicas, and the rows and samples that each of them must return.
 struct Group {
     peers: Arc<Peers>,
     dirs: Vec<TempDir>,
     rows: Model,
-    heard: SeriesSummary,
-    volumes: u64,
-    until: i64,
+    samples: SampleModel,
+    last_volume_id: u64,
+    volume_end_hour: i64,
 }
 
 impl Group {
@@ -87,67 +101,68 @@ impl Group {
             peers,
             dirs,
             rows: Model::new(),
-            heard: SeriesSummary::new(),
-            volumes: 0,
-            until: 0,
+            samples: SampleModel::new(),
+            last_volume_id: 0,
+            volume_end_hour: 0,
         };
-        (0..count).for_each(|at| group.open(at));
+        (0..count).for_each(|replica| group.open(replica));
         group.change(&Change::Topic { meta: vibration_topic().into() });
         group
     }
 
-    fn source(&self, own: usize) -> Arc<dyn Replicator> {
-        Arc::new(PeerAccess { peers: self.peers.clone(), own, known: Mutex::default() })
+    fn replicator_of(&self, own: usize) -> Arc<dyn Replicator> {
+        Arc::new(PeerAccess { peers: self.peers.clone(), own, borrowed: Mutex::default() })
     }
 
-    fn open(&self, at: usize) {
-        let store = Store::open(self.dirs[at].path(), fast()).unwrap();
+    fn open(&self, replica: usize) {
+        let store = Store::open(self.dirs[replica].path(), fast()).unwrap();
         assert_eq!(store.recovery().problems, []);
-        store.set_replicator(Some(self.source(at)));
-        *self.peers.stores[at].write() = Some(store.into());
+        store.set_replicator(Some(self.replicator_of(replica)));
+        *self.peers.stores[replica].write() = Some(store.into());
     }
 
-    fn store(&self, at: usize) -> Arc<Store> {
-        self.peers.stores[at].read().clone().unwrap()
+    fn store(&self, replica: usize) -> Arc<Store> {
+        self.peers.stores[replica].read().clone().unwrap()
     }
 
     fn stores(&self) -> impl Iterator<Item = Arc<Store>> {
-        (0..self.dirs.len()).map(|at| self.store(at))
+        (0..self.dirs.len()).map(|replica| self.store(replica))
     }
 
-    fn restart(&self, at: usize, killed: bool) {
-        let store = Arc::into_inner(self.peers.stores[at].write().take().unwrap()).unwrap();
+    fn restart(&self, replica: usize, killed: bool) {
+        let store = Arc::into_inner(self.peers.stores[replica].write().take().unwrap()).unwrap();
         if killed {
             store.sync().unwrap();
             store.abandon();
         } else {
             store.close().unwrap();
         }
-        self.open(at);
+        self.open(replica);
     }
 
-    fn write(&mut self, rng: &mut StdRng, rows: usize, times: RangeInclusive<i64>) {
+    fn write(&mut self, rng: &mut StdRng, rows: usize, hours: RangeInclusive<i64>) {
         let store = self.store(0);
         let mut batch = store.batch();
-        fill(&mut batch, &mut self.rows, rng, rows, times);
+        fill(&mut batch, &mut self.rows, rng, rows, hours);
         let bytes = store.pack(batch).unwrap().unwrap();
         drop(store);
         self.stores().for_each(|store| assert!(store.apply_rows(&bytes).unwrap() > 0));
     }
 
-    fn append_samples(&mut self, rng: &mut StdRng, samples: usize, times: RangeInclusive<i64>) {
+    fn append_samples(&mut self, rng: &mut StdRng, count: usize, hours: RangeInclusive<i64>) {
         let store = self.store(0);
         let topic = store.register_topic(&vibration_topic()).unwrap();
         let mut packed = Samples::default();
-        for _ in 0..samples {
+        for _ in 0..count {
             let point = format!("pump{}", rng.random_range(0..4));
-            let (time, sequence) =
-                (rng.random_range(times.clone()) * HOUR, self.heard.len() as u64 + 1);
+            let time = rng.random_range(hours.clone()) * HOUR;
+            let sequence = self.samples.len() as u64 + 1;
             let payload = vibration_payload(&point, sequence);
             packed.add(&store, topic, &sample(&point, time, sequence, &payload)).unwrap();
-            self.heard.insert((point, time, sequence), payload);
+            self.samples.insert((point, time, sequence), payload);
         }
         drop(store);
+
         let bytes = packed.into_bytes();
         for store in self.stores() {
             for (topic, sample) in store.unpack(bytes.clone().into()).unwrap() {
@@ -161,55 +176,140 @@ impl Group {
         self.peers.epoch.fetch_add(1, Ordering::AcqRel);
     }
 
-    fn begin(&mut self, until: i64) {
-        (self.volumes, self.until) = (self.volumes + 3, until);
-        let (id, until) = (self.volumes, until * HOUR);
-        self.stores().for_each(|store| store.begin_volume(id, until).unwrap());
+    fn begin_volume(&mut self, end_hour: i64) {
+        self.last_volume_id += VOLUME_ID_STEP;
+        self.volume_end_hour = end_hour;
+        for store in self.stores() {
+            store.begin_volume(self.last_volume_id, end_hour * HOUR).unwrap();
+        }
     }
 
-    /// Whether a store can serve a volume.
-    fn has(&self, at: usize, id: u64) -> bool {
-        self.store(at).volumes().iter().any(|own| own.volume.id == id && own.is_ready)
+    /// Offloads a random volume from a random replica, if that and a peer hold it. Returns whether
+    /// it did.
+    fn offload_at_random(&self, rng: &mut StdRng) -> bool {
+        let volumes = self.store(0).volumes();
+        let Some(last) = volumes.len().checked_sub(1) else { return false };
+        let id = volumes[rng.random_range(0..=last)].volume.id;
+        let replicas = 0..self.dirs.len();
+        let giver = rng.random_range(replicas.clone());
+        if !replicas.clone().any(|other| other != giver && self.holds(other, id)) {
+            return false;
+        }
+
+        for holder in replicas.filter(|replica| self.holds(*replica, id)) {
+            until("a volume's files", || self.can_serve(holder, id));
+        }
+        if !self.holds(giver, id) {
+            return false;
+        }
+        assert!(self.store(giver).offload_volume(id).unwrap());
+        true
     }
 
-    fn check(&self, what: &str) {
-        for at in 0..self.dirs.len() {
-            let store = self.store(at);
-            same(&read(&store.tables()), &self.rows, &format!("store {at}, {what}"));
+    /// Restores the first volume that a replica has offloaded, if there is one.
+    fn take_volume_back(&self, replica: usize) {
+        let taker = self.store(replica);
+        let away = taker.volumes().into_iter().find(|status| status.volume.away.is_some());
+        let Some(id) = away.map(|status| status.volume.id) else { return };
+
+        let changed = taker.change_count();
+        let replicator = self.replicator_of(replica);
+        let mut remote_files = Err(String::new());
+        until("a holder", || {
+            remote_files = replicator.borrow(id);
+            remote_files.is_ok()
+        });
+        assert!(taker.restore_volume(id, &remote_files.unwrap(), changed).unwrap());
+    }
+
+    fn delete_some_rows(&mut self) {
+        let series = ["h1", "h5"].map(|host| vec![("host".to_owned(), host.to_owned())]);
+        let table = (&TableName::new("t1")).into();
+        let first = 20 * HOUR;
+        let last = 90 * HOUR;
+        self.change(&Change::Delete { table, series: series.into(), first, last });
+        self.rows.retain(|(table, host, time, _), _| {
+            table != "t1" || !["h1", "h5"].contains(&&**host) || !(first..=last).contains(time)
+        });
+    }
+
+    /// Writes rows and samples. One time in four they are late, and fall into existing volumes.
+    fn write_at_random(&mut self, rng: &mut StdRng) {
+        let late = rng.random_range(0..4) == 0;
+        let now = self.volume_end_hour;
+        let hours = if late { 0..=now } else { now..=now + 60 };
+        let rows = rng.random_range(1..80);
+        let samples = rng.random_range(1..60);
+        self.write(rng, rows, hours.clone());
+        self.append_samples(rng, samples, hours);
+    }
+
+    /// Returns whether a replica has a volume itself, and has not offloaded it.
+    fn holds(&self, replica: usize, id: u64) -> bool {
+        let volumes = self.store(replica).volumes();
+        volumes.iter().find(|status| status.volume.id == id).unwrap().volume.away.is_none()
+    }
+
+    fn can_serve(&self, replica: usize, id: u64) -> bool {
+        self.store(replica).volumes().iter().any(|status| status.volume.id == id && status.is_ready)
+    }
+
+    /// Reads everything through each store, and through a reader beside it.
+    fn assert_matches_model(&self, what: &str) {
+        for replica in 0..self.dirs.len() {
+            let store = self.store(replica);
+            assert_same(&read(&store.tables()), &self.rows, &format!("store {replica}, {what}"));
+
             store.sync().unwrap();
-            let mut reader =
-                StoreReader::open_among(self.dirs[at].path(), Some(self.source(at))).unwrap();
-            assert_eq!(reader.problems(), [], "beside store {at}, {what}");
-            same(&read(&reader.tables()), &self.rows, &format!("beside store {at}, {what}"));
-            same(&listen(&reader), &self.heard, &format!("samples of store {at}, {what}"));
+            let mut reader = StoreReader::open_among(
+                self.dirs[replica].path(),
+                Some(self.replicator_of(replica)),
+            )
+            .unwrap();
+            assert_eq!(reader.problems(), [], "beside store {replica}, {what}");
+            assert_same(
+                &read(&reader.tables()),
+                &self.rows,
+                &format!("beside store {replica}, {what}"),
+            );
+            assert_same(
+                &read_samples(&reader),
+                &self.samples,
+                &format!("samples of store {replica}, {what}"),
+            );
             reader.refresh().unwrap();
-            same(&listen(&reader), &self.heard, &format!("again, samples of store {at}, {what}"));
+            assert_same(
+                &read_samples(&reader),
+                &self.samples,
+                &format!("again, samples of store {replica}, {what}"),
+            );
         }
     }
 }
 
-/// Reports only what differs.
-fn same<K: Ord + Debug, V: PartialEq + Debug>(
-    is: &BTreeMap<K, V>,
-    be: &BTreeMap<K, V>,
+/// Asserts that two maps are equal, and reports only the first differences.
+fn assert_same<K: Ord + Debug, V: PartialEq + Debug>(
+    found: &BTreeMap<K, V>,
+    expected: &BTreeMap<K, V>,
     what: &str,
 ) {
-    let wrong = is.iter().filter(|(key, value)| be.get(key) != Some(value));
-    let lacks = be.iter().filter(|(key, _)| !is.contains_key(key));
-    let (wrong, lacks): (Vec<_>, Vec<_>) = (wrong.take(5).collect(), lacks.take(5).collect());
+    let wrong = found.iter().filter(|(key, value)| expected.get(key) != Some(value));
+    let lacks = expected.iter().filter(|(key, _)| !found.contains_key(key));
+    let wrong: Vec<_> = wrong.take(5).collect();
+    let lacks: Vec<_> = lacks.take(5).collect();
     assert!(wrong.is_empty() && lacks.is_empty(), "{what}: has {wrong:?}, lacks {lacks:?}");
 }
 
-fn listen(reader: &StoreReader) -> SeriesSummary {
-    let mut heard = SeriesSummary::new();
+fn read_samples(reader: &StoreReader) -> SampleModel {
+    let mut samples = SampleModel::new();
     for chunk in reader.scan(&Scan::topic("vibration")).unwrap() {
         for sample in chunk.unwrap().samples().unwrap() {
             let info = &sample.info;
             let key = (info.point.to_string(), info.source_time, info.sequence);
-            assert_eq!(heard.insert(key, sample.payload.to_vec()), None, "a sample comes once");
+            assert_eq!(samples.insert(key, sample.payload.to_vec()), None, "a sample comes once");
         }
     }
-    heard
+    samples
 }
 
 /// Waits until a store has made what it has to in the background.
@@ -220,58 +320,26 @@ fn until(what: &str, done: impl FnMut() -> bool) {
 #[test]
 fn everything_is_read_once_wherever_it_is() {
     let mut rng = StdRng::seed_from_u64(11);
-    let (mut group, mut given) = (Group::new(3), 0);
+    let mut group = Group::new(3);
+    let mut offloads = 0;
+
     for round in 0..120 {
         let what = match rng.random_range(0..12) {
             0 | 1 => {
-                let until = group.until + rng.random_range(0..40);
-                group.begin(until);
+                let end_hour = group.volume_end_hour + rng.random_range(0..40);
+                group.begin_volume(end_hour);
                 "a volume begins"
             }
             2 | 3 => {
-                let all = group.store(0).volumes();
-                if let Some(at) = all.len().checked_sub(1).map(|last| rng.random_range(0..=last)) {
-                    let (id, giver) = (all[at].volume.id, rng.random_range(0..3));
-                    let has = |at: usize| {
-                        group.store(at).volumes()[at_of(&group, at, id)].volume.away.is_none()
-                    };
-                    if (0..3).any(|other| other != giver && has(other)) {
-                        for at in (0..3).filter(|at| has(*at)) {
-                            until("a volume's files", || group.has(at, id));
-                        }
-                        if has(giver) {
-                            assert!(group.store(giver).offload_volume(id).unwrap());
-                            given += 1;
-                        }
-                    }
-                }
+                offloads += usize::from(group.offload_at_random(&mut rng));
                 "a volume is offloaded"
             }
             4 => {
-                let taker = group.store(rng.random_range(0..3));
-                let away = taker.volumes().into_iter().find(|own| own.volume.away.is_some());
-                if let Some(id) = away.map(|own| own.volume.id) {
-                    let changed = taker.change_count();
-                    let source = group
-                        .source((0..3).find(|at| Arc::ptr_eq(&group.store(*at), &taker)).unwrap());
-                    let mut remote_files = Err(String::new());
-                    until("a holder", || {
-                        remote_files = source.borrow(id);
-                        remote_files.is_ok()
-                    });
-                    assert!(taker.restore_volume(id, &remote_files.unwrap(), changed).unwrap());
-                }
+                group.take_volume_back(rng.random_range(0..3));
                 "a volume is taken back"
             }
             5 => {
-                let series = ["h1", "h5"].map(|host| vec![("host".to_owned(), host.to_owned())]);
-                let (table, first, last) = ((&TableName::new("t1")).into(), 20 * HOUR, 90 * HOUR);
-                group.change(&Change::Delete { table, series: series.into(), first, last });
-                group.rows.retain(|(table, host, time, _), _| {
-                    table != "t1"
-                        || !["h1", "h5"].contains(&&**host)
-                        || !(first..=last).contains(time)
-                });
+                group.delete_some_rows();
                 "rows are deleted"
             }
             6 if round % 4 == 0 => {
@@ -280,28 +348,18 @@ fn everything_is_read_once_wherever_it_is() {
                 "a table is dropped"
             }
             7 => {
-                let at = rng.random_range(0..3);
-                group.restart(at, rng.random());
+                let replica = rng.random_range(0..3);
+                group.restart(replica, rng.random());
                 "a restart"
             }
             _ => {
-                // Most is new, some is old.
-                let (late, now) = (rng.random_range(0..4) == 0, group.until);
-                let times = if late { 0..=now } else { now..=now + 60 };
-                let (rows, samples) = (rng.random_range(1..80), rng.random_range(1..60));
-                group.write(&mut rng, rows, times.clone());
-                group.append_samples(&mut rng, samples, times);
+                group.write_at_random(&mut rng);
                 "rows and samples come"
             }
         };
-        group.check(&format!("round {round}: {what}"));
+        group.assert_matches_model(&format!("round {round}: {what}"));
     }
-    assert!(given > 3, "too little happened");
-}
-
-/// The position of a volume among those of a store.
-fn at_of(group: &Group, store: usize, id: u64) -> usize {
-    group.store(store).volumes().iter().position(|own| own.volume.id == id).unwrap()
+    assert!(offloads > 3, "too little happened");
 }
 
 #[test]
@@ -310,31 +368,33 @@ fn without_a_replica_the_rest_is_read_and_the_error_names_what_is_missing() {
     let mut group = Group::new(2);
     group.write(&mut rng, 50, 0..=9);
     group.append_samples(&mut rng, 50, 0..=9);
-    group.begin(10);
+    group.begin_volume(10);
+    let volume = group.last_volume_id;
     group.write(&mut rng, 50, 10..=19);
     group.append_samples(&mut rng, 50, 10..=19);
-    for at in 0..2 {
-        group.store(at).seal().unwrap();
-        until("a volume's files", || group.has(at, 3));
+    for replica in 0..2 {
+        group.store(replica).seal().unwrap();
+        until("a volume's files", || group.can_serve(replica, volume));
     }
+
     // Nothing before 10 h is left for another one.
     let store = group.store(0);
     assert_eq!(store.next_volume(10 * HOUR, 1), None);
     assert!((10 * HOUR + 1..=19 * HOUR + 1).contains(&store.next_volume(i64::MAX, 1).unwrap()));
     assert_eq!(store.next_volume(i64::MAX, 1 << 30), None);
-    assert!(group.store(0).offload_volume(3).unwrap());
+
+    assert!(group.store(0).offload_volume(volume).unwrap());
     group.store(0).sync().unwrap();
+
+    // This reader has no access to the peer, so it can read only what is newer than the volume.
     let reader = StoreReader::open(group.dirs[0].path()).unwrap();
     let tables = reader.tables();
     let name = TableName::new("t0");
     assert!(tables.view(&name, &(10 * HOUR..=i64::MAX)).unwrap().is_some());
     let error = tables.view(&name, &ALL).unwrap_err().to_string();
     assert!(error.contains("1970-01-01T0") && error.contains("/api/v1/sql"), "{error}");
-    let late: usize = reader
-        .scan(&Scan { start: Some(10 * HOUR), ..Scan::topic("vibration") })
-        .unwrap()
-        .map(|chunk| chunk.unwrap().samples().unwrap().len())
-        .sum();
-    assert_eq!(late, group.heard.keys().filter(|(_, time, _)| *time >= 10 * HOUR).count());
+
+    let late = count_samples(&reader, &Scan { start: Some(10 * HOUR), ..Scan::topic("vibration") });
+    assert_eq!(late, group.samples.keys().filter(|(_, time, _)| *time >= 10 * HOUR).count());
     assert!(reader.scan(&Scan::topic("vibration")).unwrap().any(|chunk| chunk.is_err()));
 }

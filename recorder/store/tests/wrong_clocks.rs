@@ -1,4 +1,7 @@
-//! Retention goes by the reception of what came from a source with a wrong clock.
+//! Tests that retention goes by the time of reception if a source's clock is wrong.
+//!
+//! Each point or table is named after its case. An unset clock gives times near 1970, and so does a
+//! simulated one.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -16,8 +19,15 @@ fn days_ago(days: i64) -> i64 {
     UNIX_EPOCH.elapsed().unwrap().as_nanos() as i64 - days * DAY
 }
 
+#[derive(Clone, Copy)]
+struct Arrival {
+    point: &'static str,
+    source_time: i64,
+    reception_time: i64,
+}
+
 /// Appends one sample of the topic `t`, which its point identifies.
-fn receive(store: &Store, point: &str, source_time: i64, reception_time: i64) {
+fn receive(store: &Store, Arrival { point, source_time, reception_time }: Arrival) {
     let topic = store.register_topic(&TopicMeta::raw("t", "T")).unwrap();
     let mut sample = sample(point, source_time, 1, b"data");
     sample.info.reception_time = reception_time;
@@ -54,20 +64,22 @@ fn samples_age_from_their_reception_also_after_a_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), lazy()).unwrap();
     let samples = [
-        ("imported", 1, 1),
-        ("unset long ago", 2, days_ago(40)),
-        ("unset", 3, days_ago(29)),
-        ("unset", 4, days_ago(0)),
-        ("simulated", days_ago(0), 5),
+        Arrival { point: "imported", source_time: 1, reception_time: 1 },
+        Arrival { point: "unset long ago", source_time: 2, reception_time: days_ago(40) },
+        Arrival { point: "unset", source_time: 3, reception_time: days_ago(29) },
+        Arrival { point: "unset", source_time: 4, reception_time: days_ago(0) },
+        Arrival { point: "simulated", source_time: days_ago(0), reception_time: 5 },
     ];
-    for (point, source_time, reception_time) in samples {
-        receive(&store, point, source_time, reception_time);
+    for arrival in samples {
+        receive(&store, arrival);
         store.seal().unwrap();
     }
     store.close().unwrap();
+
     assert_eq!(tidewire_store::tables::compact(dir.path(), |_| {}).unwrap().files_after, 2);
     let store = Store::open(dir.path(), lazy()).unwrap();
     keep_a_month(&store);
+
     assert_eq!(points(&store), ["unset", "unset", "simulated"]);
 }
 
@@ -76,15 +88,17 @@ fn a_size_limit_removes_what_came_first() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), lazy()).unwrap();
     let samples = [
-        ("ahead", days_ago(-9000), 9),
-        ("old", days_ago(8), 8),
-        ("unset", 1, 1),
-        ("new", days_ago(0), 0),
+        Arrival { point: "ahead", source_time: days_ago(-9000), reception_time: days_ago(9) },
+        Arrival { point: "old", source_time: days_ago(8), reception_time: days_ago(8) },
+        Arrival { point: "unset", source_time: 1, reception_time: days_ago(1) },
+        Arrival { point: "new", source_time: days_ago(0), reception_time: days_ago(0) },
     ];
-    for (point, source_time, days) in samples {
-        receive(&store, point, source_time, days_ago(days));
+    for arrival in samples {
+        receive(&store, arrival);
         store.seal().unwrap();
     }
+
+    // Each limit is one byte too low, so one file has to go.
     for left in [&["unset", "old", "new"][..], &["unset", "new"]] {
         let bytes: u64 = parts(dir.path()).iter().map(|file| file.metadata().unwrap().len()).sum();
         store.set_retention(Retention { max_bytes: Some(bytes - 1), ..Retention::default() });
@@ -98,10 +112,12 @@ fn samples_from_the_future_age_from_when_they_were_written() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), lazy()).unwrap();
     // The reception time is that of a simulation.
-    receive(&store, "ahead", days_ago(-9000), 5);
+    receive(&store, Arrival { point: "ahead", source_time: days_ago(-9000), reception_time: 5 });
     store.seal().unwrap();
+
     keep_a_month(&store);
     assert_eq!(points(&store), ["ahead"]);
+
     let file = std::fs::File::open(&parts(dir.path())[0]).unwrap();
     file.set_modified(SystemTime::now() - 2 * MONTH).unwrap();
     store.maintain().unwrap();
@@ -118,11 +134,13 @@ fn late_rows_age_from_their_reception_also_after_a_restart() {
     for (table, time) in tables.iter().zip([0, 100 * DAY, 1000 * DAY]) {
         write_row(&store, table, time);
     }
+
     store.close().unwrap();
     let store = Store::open(dir.path(), lazy()).unwrap();
     keep_a_month(&store);
     assert_eq!(tables.each_ref().map(|table| count_rows(&store, table)), [1, 0, 0]);
 
+    // A backup includes the times of reception.
     let scratch = tempfile::tempdir().unwrap();
     let backup = Checkpoint::take(dir.path(), scratch.path(), &|_| false).unwrap();
     assert!(backup.files.iter().any(|file| file.name == "late-rows.json"));

@@ -1,4 +1,4 @@
-//! Recordings as folders: copied, listed, and read as far as they can be.
+//! Treats recordings as folders: copies them, lists their files, and counts what can be read.
 
 use std::fs;
 use std::ops::ControlFlow;
@@ -8,37 +8,54 @@ use tidewire_store::{Scan, StoreReader, Want};
 
 use super::ALL;
 
+/// Copies a folder with all that is below it.
 pub fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
         let to = to.join(entry.file_name());
-        match entry.file_type().unwrap().is_dir() {
-            true => copy(&entry.path(), &to),
-            false => drop(fs::copy(entry.path(), to).unwrap()),
+        if entry.file_type().unwrap().is_dir() {
+            copy(&entry.path(), &to);
+        } else {
+            fs::copy(entry.path(), to).unwrap();
         }
     }
 }
 
+/// Returns all files below `dir` except lock files, sorted.
 pub fn files(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
         let is_lock =
             entry.file_name().is_some_and(|name| name.to_str().unwrap().starts_with("lock"));
-        match entry.is_dir() {
-            true => found.extend(files(&entry)),
-            false if !is_lock => found.push(entry),
-            false => {}
+        if entry.is_dir() {
+            found.extend(files(&entry));
+        } else if !is_lock {
+            found.push(entry);
         }
     }
     found.sort();
     found
 }
 
-/// Samples of all topics, and values of all tables, that can be read.
-pub fn readable(dir: &Path) -> (u64, u64) {
-    let Ok(reader) = StoreReader::open(dir) else { return (0, 0) };
-    let (mut samples, mut values) = (0, 0);
-    let mut names: Vec<String> = reader.topics().iter().map(|it| it.meta.name.clone()).collect();
+/// How much of a recording can be read.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Readable {
+    /// The samples of all topics.
+    pub samples: u64,
+    /// The field values of all tables.
+    pub values: u64,
+}
+
+/// Counts what can be read of a recording that may be damaged.
+pub fn readable(dir: &Path) -> Readable {
+    let Ok(reader) = StoreReader::open(dir) else { return Readable::default() };
+    Readable { samples: readable_samples(&reader), values: readable_values(&reader) }
+}
+
+fn readable_samples(reader: &StoreReader) -> u64 {
+    let mut samples = 0;
+    let mut names: Vec<String> =
+        reader.topics().iter().map(|topic| topic.meta.name.clone()).collect();
     names.dedup();
     for name in names {
         for chunk in reader.scan(&Scan::topic(&name)).unwrap() {
@@ -46,6 +63,11 @@ pub fn readable(dir: &Path) -> (u64, u64) {
                 chunk.and_then(|chunk| chunk.samples()).map_or(0, |found| found.len() as u64);
         }
     }
+    samples
+}
+
+fn readable_values(reader: &StoreReader) -> u64 {
+    let mut values = 0;
     let tables = reader.tables();
     for name in &tables.catalog().tables {
         let view = tables.view_past_damage(name, &ALL, &mut |_| {});
@@ -59,10 +81,10 @@ pub fn readable(dir: &Path) -> (u64, u64) {
             ControlFlow::Continue(())
         });
     }
-    (samples, values)
+    values
 }
 
-/// Everything in `parts/`, sorted.
+/// Returns the data files of a recording, which are in `parts/`, sorted.
 pub fn parts(dir: &Path) -> Vec<PathBuf> {
     let files = fs::read_dir(dir.join("parts")).unwrap();
     let mut files: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();

@@ -1,4 +1,5 @@
-//! Shared by the store's tests: distinguishable samples, fast options, and full reads.
+//! Fixtures of the store's tests: options, samples of a known type, random rows with a model of
+//! them, and functions that read everything back. The tests of the tiers include this file too.
 #![allow(dead_code)]
 
 pub mod folder;
@@ -17,7 +18,7 @@ use tidewire_idl::{
 use tidewire_store::tables::Tables;
 use tidewire_store::{Batch, Scan, StoreOptions, StoreReader, TableName, TopicMeta, Value, Want};
 
-/// Short waits, small blocks: everything happens often.
+/// Returns options with short waits and small blocks, so that commits and seals happen often.
 pub fn fast() -> StoreOptions {
     StoreOptions {
         commit_interval: Duration::from_millis(1),
@@ -30,7 +31,7 @@ pub fn fast() -> StoreOptions {
     }
 }
 
-/// Nothing is sealed unless a test asks for it.
+/// Returns options with which data stays in the journal until a test seals it into files.
 pub fn lazy() -> StoreOptions {
     StoreOptions {
         block_bytes: 64 << 20,
@@ -40,6 +41,7 @@ pub fn lazy() -> StoreOptions {
     }
 }
 
+/// Builds a sample. Points whose names differ in length get different writers.
 pub fn sample(point: &str, time: i64, sequence: u64, payload: &[u8]) -> Sample {
     Sample {
         info: SampleInfo {
@@ -55,7 +57,8 @@ pub fn sample(point: &str, time: i64, sequence: u64, payload: &[u8]) -> Sample {
     }
 }
 
-/// struct Vibration { string point; float x, y, z; long long t; unsigned short q[3]; };
+/// Describes `struct Vibration { @key string<63> point; float x, y; double z; long long t; unsigned
+/// short q[3]; }`.
 pub fn vibration() -> TypeDescriptor {
     let member = |name: &str, id, ty| Member {
         name: name.to_owned(),
@@ -67,7 +70,7 @@ pub fn vibration() -> TypeDescriptor {
         default: None,
         unit: None,
     };
-    let number = |p| TypeRef::Primitive(p);
+    let number = TypeRef::Primitive;
     let members = vec![
         member("point", 0, TypeRef::String { bound: Some(63) }),
         member("x", 1, number(Primitive::F32)),
@@ -92,63 +95,82 @@ pub fn vibration_topic() -> TopicMeta {
     }
 }
 
-/// CDR of a `Vibration`, little-endian XCDR1.
-pub fn vibration_payload(point: &str, i: u64) -> Vec<u8> {
-    let mut out = vec![0, 1, 0, 0];
-    let align = |out: &mut Vec<u8>, to: usize| {
-        while !(out.len() - 4).is_multiple_of(to) {
-            out.push(0);
-        }
-    };
+/// The encapsulation header of little-endian XCDR1. Alignment counts from its end.
+const CDR_HEADER: [u8; 4] = [0, 1, 0, 0];
+
+fn align(payload: &mut Vec<u8>, alignment: usize) {
+    while !(payload.len() - CDR_HEADER.len()).is_multiple_of(alignment) {
+        payload.push(0);
+    }
+}
+
+/// Encodes a `Vibration` whose numeric members all follow from `number`.
+pub fn vibration_payload(point: &str, number: u64) -> Vec<u8> {
+    let mut out = CDR_HEADER.to_vec();
     out.extend_from_slice(&(point.len() as u32 + 1).to_le_bytes());
     out.extend_from_slice(point.as_bytes());
     out.push(0);
+
+    // The members `x` and `y`.
     align(&mut out, 4);
-    out.extend_from_slice(&((i as f32) * 0.25).to_le_bytes());
-    out.extend_from_slice(&(-(i as f32)).to_le_bytes());
+    out.extend_from_slice(&((number as f32) * 0.25).to_le_bytes());
+    out.extend_from_slice(&(-(number as f32)).to_le_bytes());
+
+    // The members `z`, `t` and `q`.
     align(&mut out, 8);
-    out.extend_from_slice(&((i as f64) * 1.5).to_le_bytes());
-    out.extend_from_slice(&(i as i64 - 5).to_le_bytes());
-    for k in 0..3u16 {
-        out.extend_from_slice(&(i as u16 % 50 + k).to_le_bytes());
+    out.extend_from_slice(&((number as f64) * 1.5).to_le_bytes());
+    out.extend_from_slice(&(number as i64 - 5).to_le_bytes());
+    for index in 0..3u16 {
+        out.extend_from_slice(&(number as u16 % 50 + index).to_le_bytes());
     }
     out
 }
 
-/// Every sample of a topic by its scan, ordered by (time, point, sequence).
+/// Reads every sample of a topic, sorted by [`order`]. The recording must have no damage.
 pub fn read_all(dir: &Path, topic: &str) -> Vec<Sample> {
     let reader = StoreReader::open(dir).unwrap();
     assert!(reader.problems().is_empty(), "{:?}", reader.problems());
     scan_all(&reader, topic)
 }
 
+/// Does what [`read_all`] does with an open reader, and checks the count and order of each chunk.
 pub fn scan_all(reader: &StoreReader, topic: &str) -> Vec<Sample> {
     let mut samples = Vec::new();
     for chunk in reader.scan(&Scan::topic(topic)).unwrap() {
         let chunk = chunk.unwrap();
         let found = chunk.samples().unwrap();
         assert_eq!(chunk.header().count as usize, found.len());
-        assert!(found.is_sorted_by_key(|s| s.info.source_time));
+        assert!(found.is_sorted_by_key(|sample| sample.info.source_time));
         samples.extend(found);
     }
     order(&mut samples);
     samples
 }
 
+/// Decodes the samples that a scan finds, and counts them.
+pub fn count_samples(reader: &StoreReader, scan: &Scan) -> usize {
+    reader.scan(scan).unwrap().map(|chunk| chunk.unwrap().samples().unwrap().len()).sum()
+}
+
+/// Sorts samples by time, point and sequence number.
 pub fn order(samples: &mut [Sample]) {
     samples.sort_by(|a, b| {
-        let key = |s: &Sample| (s.info.source_time, s.info.point.clone(), s.info.sequence);
+        let key = |sample: &Sample| {
+            (sample.info.source_time, sample.info.point.clone(), sample.info.sequence)
+        };
         key(a).cmp(&key(b))
     });
 }
 
+/// The range of all times.
 pub const ALL: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 pub const HOUR: i64 = 3_600_000_000_000;
 
-/// Values by table, host, time and field: what tables have to have.
+/// The expected content of tables: values by table, host, time and field.
 pub type Model = BTreeMap<(String, String, i64, String), i64>;
 
-/// Adds rows at full hours to a batch and to the model.
+/// Adds random rows at full hours to a batch and to the model. They belong to the tables `t0` to
+/// `t2` and the hosts `h0` to `h8`. All have the field `a`, and about half have `b`.
 pub fn fill(
     batch: &mut Batch,
     model: &mut Model,
@@ -160,21 +182,22 @@ pub fn fill(
         let table = format!("t{}", rng.random_range(0..3));
         let host = format!("h{}", rng.random_range(0..9));
         let time = rng.random_range(hours.clone()) * HOUR;
-        let own = batch.rows(&TableName::new(&table));
-        let series = own.series([("host", host.as_str())]);
+
+        let table_rows = batch.rows(&TableName::new(&table));
+        let series = table_rows.series([("host", host.as_str())]);
         for field in ["a", "b"] {
             if field == "a" || rng.random() {
                 let value = rng.random_range(0..1000);
-                let column = own.column(field, Value::Integer(0).kind());
-                own.set(column, Value::Integer(value));
+                let column = table_rows.column(field, Value::Integer(0).kind());
+                table_rows.set(column, Value::Integer(value));
                 model.insert((table.clone(), host.clone(), time, field.into()), value);
             }
         }
-        own.end(series, time);
+        table_rows.end(series, time);
     }
 }
 
-/// All that tables have.
+/// Reads all tables that [`fill`] has written, for a comparison with the model.
 pub fn read(tables: &Tables) -> Model {
     let mut model = Model::new();
     for name in &tables.catalog().tables {
