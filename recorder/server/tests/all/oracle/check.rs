@@ -1,21 +1,44 @@
-//! Queries in SQL, InfluxQL and Flux, compared with the model.
+//! Queries a recorder in SQL, InfluxQL and Flux, and compares the results with the model.
+//!
+//! Rows before the model's horizon may have expired. Aggregates over them come from the hourly
+//! rollup, and a result may have a note that says so.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::ops::Range;
 
 use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::Value as Json;
 
-use super::model::{Groups, Model, is_in};
-use super::node::Node;
-use super::script::{DAY, HOUR, MINUTE, TABLES, TOPIC};
+use super::model::{Aggregates, Groups, Model};
+use super::node::{Node, Response};
+use super::script::{DAY, HOUR, Key, MINUTE, QUARTER_HOUR, TABLES, TOPIC, round_down};
 
-/// The tag that distinguishes series, and the field `x`.
-pub fn names(table: usize) -> (&'static str, &'static str) {
-    if table == TOPIC { ("point", "size") } else { ("host", "x") }
+/// A wide query reaches this far to both sides of its row.
+const WIDE_REACH: i64 = 800 * DAY;
+
+/// Returns the tag that distinguishes the series of a table.
+pub fn series_tag(table: usize) -> &'static str {
+    if table == TOPIC { "point" } else { "host" }
 }
 
+/// Returns the column that has the model's field `x`.
+fn x_column(table: usize) -> &'static str {
+    if table == TOPIC { "size" } else { "x" }
+}
+
+/// Returns the end of a `WHERE` clause that selects one series, or nothing for all series.
+pub fn series_condition(table: usize, series: Option<u8>) -> String {
+    series.map_or(String::new(), |series| format!(" AND {} = '{series}'", series_tag(table)))
+}
+
+/// Reads a number. Anything else becomes NaN, which equals no expected value.
+pub fn number(value: &Json) -> f64 {
+    value.as_f64().unwrap_or(f64::NAN)
+}
+
+/// Compares without a panic, so that a script that fails can be shrunk.
 pub fn same<T: PartialEq + Debug>(query: &str, found: T, expected: T) -> Result<(), String> {
     if found == expected {
         Ok(())
@@ -24,30 +47,31 @@ pub fn same<T: PartialEq + Debug>(query: &str, found: T, expected: T) -> Result<
     }
 }
 
-/// The rows of a result, and whether it has a note.
-pub fn sql(node: &Node, query: &str) -> Result<(Vec<Json>, bool), String> {
-    let (head, text) = node.post("/api/v1/sql", "text/plain", query)?;
-    Ok((
-        serde_json::from_str(&text).map_err(|error| format!("{error}: {text}"))?,
-        head.contains("tidewire-notes"),
-    ))
+pub struct SqlResult {
+    pub rows: Vec<Json>,
+    has_note: bool,
 }
 
-/// Reads all rows that a node has.
+pub fn sql(node: &Node, query: &str) -> Result<SqlResult, String> {
+    let Response { body, has_note } = node.post("/api/v1/sql", "text/plain", query)?;
+    let rows = serde_json::from_str(&body).map_err(|error| format!("{error}: {body}"))?;
+    Ok(SqlResult { rows, has_note })
+}
+
+/// Compares all rows of a node with the model, which learns from this which rows have expired.
 pub fn rows(node: &Node, model: &mut Model) -> Result<(), String> {
     for (table, name) in TABLES.iter().enumerate() {
-        let rows = match sql(node, &format!("SELECT CAST(time AS BIGINT) AS ns, * FROM \"{name}\""))
-        {
+        let query = format!("SELECT CAST(time AS BIGINT) AS ns, * FROM \"{name}\"");
+        let rows = match sql(node, &query) {
             Err(error) if error.contains("no topic") => Vec::new(),
-            rows => rows?.0,
+            result => result?.rows,
         };
-        let (tag, x) = names(table);
-        let row = |row: &Json| {
-            let series = row[tag].as_str().unwrap().parse().unwrap();
-            ((table, series, row["ns"].as_i64().unwrap()), [row[x].as_f64(), row["y"].as_f64()])
-        };
+
         let mut found = BTreeMap::new();
-        for (key, fields) in rows.iter().map(row) {
+        for row in rows {
+            let series = row[series_tag(table)].as_str().unwrap().parse().unwrap();
+            let key = Key { table, series, time: row["ns"].as_i64().unwrap() };
+            let fields = [row[x_column(table)].as_f64(), row["y"].as_f64()];
             if found.insert(key, fields).is_some() {
                 return Err(format!("{key:?} is stored twice"));
             }
@@ -57,90 +81,158 @@ pub fn rows(node: &Node, model: &mut Model) -> Result<(), String> {
     Ok(())
 }
 
-/// Queries groups around some row. Where rows have expired, the range is of whole hours.
+/// Compares aggregates around a random row with the model, in each query language.
 pub fn groups(node: &Node, model: &Model, random: &mut StdRng) -> Result<(), String> {
-    let keys: Vec<_> =
-        model.rows.iter().filter(|(_, [x, _])| x.is_some()).map(|(key, _)| *key).collect();
-    let Some(&(table, series, time)) = keys.get(random.random_range(0..keys.len().max(1))) else {
-        return Ok(());
-    };
-    let series = random.random_bool(0.3).then_some(series);
-    let step = if time - 3 * HOUR < model.horizon { HOUR } else { 15 * MINUTE };
-    let (from, far) = (time.div_euclid(step) * step, random.random_bool(0.3));
-    let first = if far {
-        (time.div_euclid(DAY) - 800) * DAY
-    } else {
-        from - random.random_range(0..3) * step
-    };
-    let times = first..from + random.random_range(1..5) * step + if far { 800 * DAY } else { 0 };
-    let length = if far {
-        DAY
-    } else {
-        [15 * MINUTE, 30 * MINUTE, HOUR, 2 * HOUR][random.random_range(0..4)]
-    };
-    // Shorter groups get whole windows there, so only their total is defined.
-    let is_exact = length >= HOUR || times.start >= model.horizon;
-    let comparable = |groups: Groups| {
-        let total =
-            |a: [f64; 4], b: [f64; 4]| [a[0] + b[0], a[1] + b[1], a[2].min(b[2]), a[3].max(b[3])];
-        if is_exact {
-            groups
+    let Some(query) = GroupQuery::random(model, random) else { return Ok(()) };
+    let expected = model.groups(query.table, query.series, &query.times, query.length);
+
+    query.check_sql(node, &expected)?;
+    query.check_count(node, model)?;
+    query.check_influxql(node, &expected)?;
+    query.check_flux(node, &expected)
+}
+
+/// A query for the aggregates of `x`, grouped by time.
+struct GroupQuery {
+    table: usize,
+    series: Option<u8>,
+    times: Range<i64>,
+    /// The duration of a group.
+    length: i64,
+    /// Whether the range begins before the horizon.
+    may_have_expired: bool,
+}
+
+impl GroupQuery {
+    /// Chooses a range around a row that has `x`. Where rows may have expired, it has whole hours.
+    fn random(model: &Model, random: &mut StdRng) -> Option<Self> {
+        let keys: Vec<_> =
+            model.rows.iter().filter(|(_, [x, _])| x.is_some()).map(|(key, _)| *key).collect();
+        let &Key { table, series, time } = keys.get(random.random_range(0..keys.len().max(1)))?;
+        let series = random.random_bool(0.3).then_some(series);
+        let is_wide = random.random_bool(0.3);
+
+        let step = if time - 3 * HOUR < model.horizon { HOUR } else { QUARTER_HOUR };
+        let anchor = round_down(time, step);
+        let start = if is_wide {
+            round_down(time, DAY) - WIDE_REACH
         } else {
-            groups.into_values().reduce(total).map(|all| (0, all)).into_iter().collect()
+            anchor - random.random_range(0..3) * step
+        };
+        let near_end = anchor + random.random_range(1..5) * step;
+        let end = if is_wide { near_end + WIDE_REACH } else { near_end };
+        let length = if is_wide {
+            DAY
+        } else {
+            [15 * MINUTE, 30 * MINUTE, HOUR, 2 * HOUR][random.random_range(0..4)]
+        };
+        Some(Self {
+            table,
+            series,
+            times: start..end,
+            length,
+            may_have_expired: start < model.horizon,
+        })
+    }
+
+    /// Reduces groups to what is defined. Over expired rows, groups shorter than an hour get whole
+    /// windows of the rollup, so only their total can be compared.
+    fn comparable(&self, groups: &Groups) -> Groups {
+        if self.length >= HOUR || !self.may_have_expired {
+            return groups.clone();
         }
-    };
-    let expected = comparable(model.groups(table, series, &times, length));
-    let ((tag, x), name, (start, end)) = (names(table), TABLES[table], (times.start, times.end));
-    let only = series.map_or(String::new(), |series| format!(" AND {tag} = '{series}'"));
-    let functions = format!("count({x}) AS n, sum({x}) AS s, min({x}) AS a, max({x}) AS b");
+        let total = groups.values().copied().reduce(Aggregates::merge);
+        total.into_iter().map(|total| (0, total)).collect()
+    }
 
-    let from = format!(
-        "FROM \"{name}\" WHERE time >= to_timestamp_nanos({start}) AND time < to_timestamp_nanos({end}){only}"
-    );
-    let query = format!(
-        "SELECT date_bin(INTERVAL '{} minutes', time) AS t, {functions} {from} GROUP BY t",
-        length / MINUTE
-    );
-    let query = format!("SELECT CAST(t AS BIGINT) AS t, n, s, a, b FROM ({query}) WHERE n > 0");
-    let (rows, has_note) = sql(node, &query)?;
-    let group = |row: &Json| {
-        (
-            row["t"].as_i64().unwrap(),
-            ["n", "s", "a", "b"].map(|it| row[it].as_f64().unwrap_or(f64::NAN)),
+    fn functions(&self) -> String {
+        let x = x_column(self.table);
+        format!("count({x}) AS n, sum({x}) AS s, min({x}) AS a, max({x}) AS b")
+    }
+
+    fn sql_source(&self) -> String {
+        let name = TABLES[self.table];
+        let Range { start, end } = self.times;
+        let only = series_condition(self.table, self.series);
+        format!(
+            "FROM \"{name}\" \
+             WHERE time >= to_timestamp_nanos({start}) AND time < to_timestamp_nanos({end}){only}"
         )
-    };
-    let found: Groups = rows.iter().map(group).collect();
-    if !has_note || times.start >= model.horizon {
-        same(&query, (&found, has_note), (&model.groups(table, series, &times, length), false))?;
     }
-    same(&query, &comparable(found), &expected)?;
 
-    let query = format!("SELECT count(*) AS n {from}");
-    let count = model.rows.keys().filter(|key| is_in(key, table, series, &times)).count();
-    same(&query, sql(node, &query)?.0[0]["n"].as_u64(), Some(count as u64))?;
+    fn check_sql(&self, node: &Node, expected: &Groups) -> Result<(), String> {
+        let query = format!(
+            "SELECT date_bin(INTERVAL '{} minutes', time) AS t, {} {} GROUP BY t",
+            self.length / MINUTE,
+            self.functions(),
+            self.sql_source()
+        );
+        let query = format!("SELECT CAST(t AS BIGINT) AS t, n, s, a, b FROM ({query}) WHERE n > 0");
 
-    let query = format!(
-        "SELECT {functions} FROM \"{name}\" WHERE time >= {start} AND time < {end}{only} GROUP BY time({length}ns) fill(none)"
-    );
-    let response: Json = serde_json::from_str(&node.influxql(&query)?).unwrap();
-    let rows = response["results"][0]["series"][0]["values"].as_array().into_iter().flatten();
-    let group = |row: &Json| {
-        (row[0].as_i64().unwrap(), [1, 2, 3, 4].map(|at| row[at].as_f64().unwrap_or(f64::NAN)))
-    };
-    same(&query, &comparable(rows.map(group).collect()), &expected)?;
+        let SqlResult { rows, has_note } = sql(node, &query)?;
+        let mut found = Groups::new();
+        for row in rows {
+            let [count, sum, min, max] = ["n", "s", "a", "b"].map(|column| number(&row[column]));
+            found.insert(row["t"].as_i64().unwrap(), Aggregates { count, sum, min, max });
+        }
 
-    let only = series.map_or(String::new(), |series| format!(" and r.{tag} == \"{series}\""));
-    let query = format!(
-        "from(bucket: \"tidewire\") |> range(start: {}, stop: {}) \
-         |> filter(fn: (r) => r._measurement == \"{name}\" and r._field == \"{x}\"{only}) |> sum() |> keep(columns: [\"_value\", \"{tag}\"])",
-        start / 1_000_000_000,
-        end / 1_000_000_000
-    );
-    let (head, csv) = node.post("/api/v2/query", "application/vnd.flux", &query)?;
-    if times.start >= model.horizon {
-        same(&query, head.contains("tidewire-notes"), false)?;
+        // A result without a note must be exact, and only expired rows justify a note.
+        if !has_note || !self.may_have_expired {
+            same(&query, (&found, has_note), (expected, false))?;
+        }
+        same(&query, self.comparable(&found), self.comparable(expected))
     }
-    let column = csv.lines().find_map(|line| line.split(',').position(|cell| cell == "_value"));
-    let sums = csv.lines().filter_map(|line| line.split(',').nth(column?)?.parse::<f64>().ok());
-    same(&query, sums.sum::<f64>(), expected.values().map(|group| group[1]).sum())
+
+    fn check_count(&self, node: &Node, model: &Model) -> Result<(), String> {
+        let query = format!("SELECT count(*) AS n {}", self.sql_source());
+        let keys = model.rows.keys().filter(|key| key.is_in(self.table, self.series, &self.times));
+        same(&query, sql(node, &query)?.rows[0]["n"].as_u64(), Some(keys.count() as u64))
+    }
+
+    fn check_influxql(&self, node: &Node, expected: &Groups) -> Result<(), String> {
+        let Self { table, series, times: Range { start, end }, length, .. } = *self;
+        let functions = self.functions();
+        let name = TABLES[table];
+        let only = series_condition(table, series);
+        let query = format!(
+            "SELECT {functions} FROM \"{name}\" WHERE time >= {start} AND time < {end}{only} \
+             GROUP BY time({length}ns) fill(none)"
+        );
+
+        let response: Json = serde_json::from_str(&node.influxql(&query)?).unwrap();
+        let rows = response["results"][0]["series"][0]["values"].as_array().into_iter().flatten();
+        let mut found = Groups::new();
+        for row in rows {
+            let [count, sum, min, max] = [1, 2, 3, 4].map(|column| number(&row[column]));
+            found.insert(row[0].as_i64().unwrap(), Aggregates { count, sum, min, max });
+        }
+
+        same(&query, self.comparable(&found), self.comparable(expected))
+    }
+
+    /// Compares only the sum over the whole range.
+    fn check_flux(&self, node: &Node, expected: &Groups) -> Result<(), String> {
+        let Self { table, series, times: Range { start, end }, .. } = *self;
+        let name = TABLES[table];
+        let tag = series_tag(table);
+        let x = x_column(table);
+        let only = series.map_or(String::new(), |series| format!(" and r.{tag} == \"{series}\""));
+        let query = format!(
+            "from(bucket: \"tidewire\") |> range(start: {}, stop: {}) \
+             |> filter(fn: (r) => r._measurement == \"{name}\" and r._field == \"{x}\"{only}) \
+             |> sum() |> keep(columns: [\"_value\", \"{tag}\"])",
+            start / 1_000_000_000,
+            end / 1_000_000_000
+        );
+
+        let Response { body: csv, has_note } =
+            node.post("/api/v2/query", "application/vnd.flux", &query)?;
+        if !self.may_have_expired {
+            same(&query, has_note, false)?;
+        }
+
+        let column = csv.lines().find_map(|line| line.split(',').position(|cell| cell == "_value"));
+        let sums = csv.lines().filter_map(|line| line.split(',').nth(column?)?.parse::<f64>().ok());
+        same(&query, sums.sum::<f64>(), expected.values().map(|group| group.sum).sum())
+    }
 }

@@ -1,4 +1,7 @@
-//! Copies a recording as a crash at a chosen file operation would leave it.
+//! Simulates a crash at a chosen file operation.
+//!
+//! At that operation the recording is copied to an image, and the store runs on. Once the store has
+//! stopped, a rewind replaces the recording with the image.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -6,7 +9,9 @@ use std::{fs, io};
 
 use tidewire_store::files::{Files, LogFile, OsFiles};
 
+/// The folder of the Raft log.
 const CLUSTER: &str = "cluster";
+/// The file in that folder which says how much of the log is applied.
 const APPLIED: &str = "applied.json";
 
 /// The files of one store. Their operations run one at a time, so none runs during the copy.
@@ -22,21 +27,26 @@ impl CrashPoint {
         Self { dir: dir.to_owned(), countdown: Arc::default() }
     }
 
+    /// Schedules the crash after this many further operations. `None` cancels it.
     pub fn arm(&self, operations: Option<usize>) {
         *self.countdown.lock().unwrap() = operations;
     }
 
-    /// Takes the stopped recording back to the crash, if that has come. The Raft log stays: it may be ahead of what was applied.
+    /// Takes the stopped recording back to the crash, if that has come. The Raft log stays: it may
+    /// be ahead of what was applied.
     pub fn rewind(&self) {
         let image = self.image();
         if !image.exists() {
             return;
         }
+
         fs::rename(self.dir.join(CLUSTER), image.join(CLUSTER)).unwrap();
         let applied = image.join(CLUSTER).join(APPLIED);
         if fs::rename(image.join(APPLIED), &applied).is_err() {
+            // The file did not exist at the crash.
             let _ = fs::remove_file(applied);
         }
+
         fs::remove_dir_all(&self.dir).unwrap();
         fs::rename(image, &self.dir).unwrap();
     }
@@ -45,6 +55,7 @@ impl CrashPoint {
         self.dir.with_extension("crashed")
     }
 
+    /// Runs a file operation, and takes the image first if the crash is due.
     fn run<T>(&self, operation: impl FnOnce() -> T) -> T {
         let mut countdown = self.countdown.lock().unwrap();
         if *countdown == Some(0) {
@@ -54,7 +65,8 @@ impl CrashPoint {
         operation()
     }
 
-    /// The cluster, the index and the removal of obsolete files do not use [`Files`], so the order matters.
+    /// The cluster, the index and the removal of obsolete files do not use [`Files`], so the order
+    /// matters.
     fn copy_recording(&self) {
         let image = self.image();
         fs::create_dir(&image).unwrap();

@@ -1,4 +1,7 @@
-//! The steps in which one replica has a fault, while the others go on.
+//! Applies the steps in which one replica, the victim, has a fault while the others go on.
+//!
+//! The victim is taken out of the world's nodes meanwhile, so it gets no requests and no new
+//! settings. When it is back, it must equal the model and its peers.
 
 use std::fs;
 use std::path::Path;
@@ -6,54 +9,73 @@ use std::sync::atomic::Ordering;
 
 use tidewire_store::replication::checksum::Comparison;
 
-use super::node::{Node, StoppedNode, until};
+use super::check;
+use super::node::{Node, Settings, StoppedNode, until};
 use super::script::{Fault, Step};
-use super::{World, check, text};
+use super::world::{World, error_text};
 
 /// A smaller group has no quorum without the replica.
 const MIN_REPLICAS: usize = 3;
 
 impl World {
     /// Runs some steps on the other recorders. The faulty one keeps its old settings meanwhile.
-    pub fn with_fault(&mut self, fault: Fault, steps: &[Step], at: usize) -> Result<(), String> {
-        let group = self.nodes[at].group.clone();
+    pub fn with_fault(
+        &mut self,
+        fault: Fault,
+        steps: &[Step],
+        node_index: usize,
+    ) -> Result<(), String> {
+        let group = self.nodes[node_index].group.clone();
         if self.nodes.iter().filter(|node| node.group == group).count() < MIN_REPLICAS {
-            return self.apply_all(steps, at);
+            return self.apply_all(steps, node_index);
         }
-        // A correction goes on without a replica only if its release is known. Recorders ask for that every few seconds.
+
+        // A correction goes on without a replica only if its release is known. Recorders ask for
+        // that every few seconds.
         for replicator in self.nodes.iter().filter_map(|node| node.store.replicator()) {
             replicator.members();
         }
+
         self.has_damage = matches!(fault, Fault::Damage);
-        let victim = self.nodes.remove(at);
+        let victim = self.nodes.remove(node_index);
         let victim = match fault {
-            Fault::Down => self.while_down(victim, steps, at)?,
-            Fault::WrongClock(offset) => self.with_wrong_clock(victim, offset, steps, at)?,
-            Fault::Crash(operations) => self.with_crash(victim, operations, steps, at)?,
-            Fault::Damage => self.with_damage(victim, steps, at)?,
+            Fault::Down => self.while_down(victim, steps, node_index)?,
+            Fault::WrongClock(offset) => {
+                self.with_wrong_clock(victim, offset, steps, node_index)?
+            }
+            Fault::Crash(operations) => self.with_crash(victim, operations, steps, node_index)?,
+            Fault::Damage => self.with_damage(victim, steps, node_index)?,
         };
         self.has_damage = false;
-        self.nodes.insert(at, victim);
+
+        self.nodes.insert(node_index, victim);
         self.set_time(self.now());
-        self.nodes[at].configure(self.keep, self.fine);
+        self.nodes[node_index].configure(self.settings);
         self.await_leaders();
         self.settle();
         self.compare_replicas(&group)
     }
 
-    fn apply_all(&mut self, steps: &[Step], at: usize) -> Result<(), String> {
+    fn apply_all(&mut self, steps: &[Step], node_index: usize) -> Result<(), String> {
         self.await_leaders();
-        steps.iter().try_for_each(|step| self.apply(step, at % self.nodes.len()))
+        steps.iter().try_for_each(|step| self.apply(step, node_index % self.nodes.len()))
     }
 
-    fn while_down(&mut self, victim: Node, steps: &[Step], at: usize) -> Result<Node, String> {
-        let old_keep = self.keep;
-        let stopped = victim.stop(true);
-        self.apply_all(steps, at)?;
-        // Its maintenance runs before it has heard of any change, and again before its settings have arrived.
+    fn while_down(
+        &mut self,
+        victim: Node,
+        steps: &[Step],
+        node_index: usize,
+    ) -> Result<Node, String> {
+        let old_keep_days = self.settings.keep_days;
+        let stopped = victim.kill();
+        self.apply_all(steps, node_index)?;
+
+        // Its maintenance runs before it has heard of any change, and again before its settings
+        // have arrived.
         let opened = stopped.open(&self.environment);
-        opened.configure(old_keep, self.fine);
-        opened.store.maintain().map_err(text)?;
+        opened.configure(Settings { keep_days: old_keep_days, ..self.settings });
+        opened.store.maintain().map_err(error_text)?;
         let victim = opened.start(&self.environment);
         self.expire_on(&victim)?;
         Ok(victim)
@@ -64,11 +86,11 @@ impl World {
         victim: Node,
         offset: i64,
         steps: &[Step],
-        at: usize,
+        node_index: usize,
     ) -> Result<Node, String> {
         victim.clock.store(self.now() + offset, Ordering::Relaxed);
         self.expire_on(&victim)?;
-        self.apply_all(steps, at)?;
+        self.apply_all(steps, node_index)?;
         self.expire_on(&victim)?;
         Ok(victim)
     }
@@ -78,30 +100,38 @@ impl World {
         victim: Node,
         operations: usize,
         steps: &[Step],
-        at: usize,
+        node_index: usize,
     ) -> Result<Node, String> {
         let crash_point = victim.crash_point.clone();
         crash_point.arm(Some(operations));
-        self.apply_all(steps, at)?;
+        self.apply_all(steps, node_index)?;
         self.await_caught_up(&victim);
         crash_point.arm(None);
-        let stopped = victim.stop(true);
+
+        let stopped = victim.kill();
         crash_point.rewind();
         Ok(self.start_again(stopped))
     }
 
-    fn with_damage(&mut self, victim: Node, steps: &[Step], at: usize) -> Result<Node, String> {
-        let stopped = victim.stop(false);
+    fn with_damage(
+        &mut self,
+        victim: Node,
+        steps: &[Step],
+        node_index: usize,
+    ) -> Result<Node, String> {
+        let stopped = victim.close();
         flip_a_byte(&stopped.dir.join("parts"));
         let victim = self.start_again(stopped);
-        self.apply_all(steps, at)?;
+        self.apply_all(steps, node_index)?;
         self.await_caught_up(&victim);
+
+        // If the damage is found, the victim replaces its files with a peer's, and has to restart.
         victim.store.scrub();
         if victim.store.damage().is_empty() && !victim.is_replaced() {
             return Ok(victim);
         }
         until("it has the files of a peer", || victim.is_replaced());
-        Ok(self.start_again(victim.stop(false)))
+        Ok(self.start_again(victim.close()))
     }
 
     pub fn start_again(&self, stopped: StoppedNode) -> Node {
@@ -114,10 +144,11 @@ impl World {
         until("it has caught up", || victim.reached() >= last || victim.is_replaced());
     }
 
+    /// Lets the leader order an expiry, and the victim carry it out.
     fn expire_on(&self, victim: &Node) -> Result<(), String> {
         self.nodes.iter().chain([victim]).for_each(Node::order_expiry);
         self.await_caught_up(victim);
-        victim.store.seal().and_then(|()| victim.store.maintain()).map_err(text)
+        victim.store.seal().and_then(|()| victim.store.maintain()).map_err(error_text)
     }
 
     /// Compares each replica of a group with the model, and all replicas with each other.
@@ -126,8 +157,11 @@ impl World {
             check::rows(node, &mut self.model)?;
             self.events.check(node, self.model.horizon)?;
         }
+
         let replicator = self.nodes[0].store.replicator().unwrap();
-        let is_complete = |all: &Vec<Comparison>| all.iter().all(|it| it.problems.is_empty());
+        let is_complete = |comparisons: &Vec<Comparison>| {
+            comparisons.iter().all(|comparison| comparison.problems.is_empty())
+        };
         let mut request = rand::random();
         let mut comparisons = None;
         until("all replicas are compared", || {
@@ -136,7 +170,8 @@ impl World {
             request += u64::from(comparisons.is_some());
             comparisons.as_ref().is_some_and(is_complete)
         });
-        let differences = comparisons.into_iter().flatten().flat_map(|it| it.differences);
+        let differences =
+            comparisons.into_iter().flatten().flat_map(|comparison| comparison.differences);
         check::same("the differences of the replicas", differences.collect(), Vec::new())
     }
 }

@@ -1,40 +1,67 @@
-//! The model of the recorder: a map of rows.
+//! The model of a recorder: a map of rows, each with the optional fields `x` and `y`.
+//!
+//! Rows never expire from the model, because aggregates over them must stay right through the
+//! hourly rollup. The model only knows which rows a recorder is allowed to lack.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::script::{Fields, HOUR, Key, TOPIC};
+use super::script::{Fields, HOUR, Key, TOPIC, round_down};
 
-/// Count, sum, least and greatest of `x`, by the start of a group.
-pub type Groups = BTreeMap<i64, [f64; 4]>;
+/// The aggregates of the field `x` in a group of rows.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Aggregates {
+    pub count: f64,
+    pub sum: f64,
+    pub min: f64,
+    pub max: f64,
+}
+
+impl Aggregates {
+    pub fn merge(self, other: Self) -> Self {
+        Self {
+            count: self.count + other.count,
+            sum: self.sum + other.sum,
+            min: self.min.min(other.min),
+            max: self.max.max(other.max),
+        }
+    }
+}
+
+/// Aggregates by the start time of their group.
+pub type Groups = BTreeMap<i64, Aggregates>;
 
 #[derive(Default)]
 pub struct Model {
-    /// All that were written and not deleted. Rollups stand for those that have expired.
+    /// All rows that were written and not deleted.
     pub rows: BTreeMap<Key, Fields>,
-    /// Those that some node no longer has.
+    /// The rows that some node no longer has.
     pub expired: BTreeSet<Key>,
     /// No row from this time on may have expired.
     pub horizon: i64,
 }
 
 impl Model {
-    /// Whether the result of a write is defined. A value in a window with expired rows cannot be changed, and samples do not overwrite.
-    pub fn takes(&self, key: &Key, fields: &Fields) -> bool {
-        let hour = key.2.div_euclid(HOUR) * HOUR;
-        self.rows.get(key).is_none_or(|old| {
-            key.0 != TOPIC && (old == fields || !self.has_expired(key.0, &(hour..hour + HOUR)))
-        })
+    /// Whether the result of a write is defined. A value in a window with expired rows cannot be
+    /// changed, and samples do not overwrite.
+    pub fn is_write_defined(&self, key: &Key, fields: &Fields) -> bool {
+        let Some(old) = self.rows.get(key) else { return true };
+        if key.table == TOPIC {
+            return false;
+        }
+        let hour = round_down(key.time, HOUR);
+        old == fields || !self.has_expired(key.table, &(hour..hour + HOUR))
     }
 
+    /// A field that the new row lacks keeps its old value.
     pub fn write(&mut self, key: Key, new: Fields) {
         let old = self.rows.entry(key).or_default();
         *old = [new[0].or(old[0]), new[1].or(old[1])];
     }
 
     pub fn delete(&mut self, table: usize, series: Option<u8>, times: &Range<i64>) {
-        self.rows.retain(|key, _| !is_in(key, table, series, times));
-        self.expired.retain(|key| !is_in(key, table, series, times));
+        self.rows.retain(|key, _| !key.is_in(table, series, times));
+        self.expired.retain(|key| !key.is_in(table, series, times));
     }
 
     /// Replaces each row, or removes it. That includes those for which only rollups stand.
@@ -43,38 +70,47 @@ impl Model {
         for (old_key, fields) in std::mem::take(&mut self.rows) {
             let Some((key, fields)) = change(old_key, fields) else { continue };
             self.rows.insert(key, fields);
-            self.expired.extend(expired.contains(&old_key).then_some(key));
+            if expired.contains(&old_key) {
+                self.expired.insert(key);
+            }
         }
     }
 
     pub fn has_table(&self, table: usize) -> bool {
-        self.rows.keys().any(|key| key.0 == table)
+        self.rows.keys().any(|key| key.table == table)
     }
 
     pub fn has_field(&self, table: usize, field: usize) -> bool {
-        self.rows.iter().any(|(key, fields)| key.0 == table && fields[field].is_some())
+        self.rows.iter().any(|(key, fields)| key.table == table && fields[field].is_some())
     }
 
     pub fn has_expired(&self, table: usize, times: &Range<i64>) -> bool {
-        self.expired.iter().any(|key| is_in(key, table, None, times))
+        self.expired.iter().any(|key| key.is_in(table, None, times))
     }
 
-    /// Takes the rows that a node has of a table. Only those before the horizon may lack, whole or in part.
+    /// Checks the rows that a node has of a table, and notes which have expired. Only rows before
+    /// the horizon may be missing, whole or in part.
     pub fn observe(
         &mut self,
         table: usize,
         mut found: BTreeMap<Key, Fields>,
     ) -> Result<(), String> {
-        for (key, fields) in self.rows.iter().filter(|(key, _)| key.0 == table) {
+        for (key, fields) in self.rows.iter().filter(|(key, _)| key.table == table) {
             // A row whose only field was dropped is still there.
             let is_whole = found.get(key) == Some(fields);
-            let own = found.remove(key).unwrap_or_default();
-            let is_part = own.iter().zip(fields).all(|(own, whole)| own.is_none() || own == whole);
-            if !(is_whole || is_part && key.2 < self.horizon) {
-                return Err(format!("{key:?} is {own:?}, not {fields:?}"));
+            let stored = found.remove(key).unwrap_or_default();
+            let is_part = stored
+                .iter()
+                .zip(fields)
+                .all(|(stored, written)| stored.is_none() || stored == written);
+            if !(is_whole || is_part && key.time < self.horizon) {
+                return Err(format!("{key:?} is {stored:?}, not {fields:?}"));
             }
-            self.expired.extend((!is_whole).then_some(*key));
+            if !is_whole {
+                self.expired.insert(*key);
+            }
         }
+
         if found.is_empty() {
             Ok(())
         } else {
@@ -82,6 +118,7 @@ impl Model {
         }
     }
 
+    /// Aggregates `x` in groups of the duration `length`.
     pub fn groups(
         &self,
         table: usize,
@@ -90,16 +127,12 @@ impl Model {
         length: i64,
     ) -> Groups {
         let mut groups = Groups::new();
-        for (key, [x, _]) in self.rows.iter().filter(|(key, _)| is_in(key, table, series, times)) {
+        for (key, [x, _]) in self.rows.iter().filter(|(key, _)| key.is_in(table, series, times)) {
             let Some(x) = *x else { continue };
-            let [count, sum, min, max] =
-                groups.entry(key.2.div_euclid(length) * length).or_insert([0.0, 0.0, x, x]);
-            (*count, *sum, *min, *max) = (*count + 1.0, *sum + x, min.min(x), max.max(x));
+            let row = Aggregates { count: 1.0, sum: x, min: x, max: x };
+            let start = round_down(key.time, length);
+            groups.entry(start).and_modify(|group| *group = group.merge(row)).or_insert(row);
         }
         groups
     }
-}
-
-pub fn is_in(key: &Key, table: usize, series: Option<u8>, times: &Range<i64>) -> bool {
-    key.0 == table && series.is_none_or(|series| series == key.1) && times.contains(&key.2)
 }

@@ -1,4 +1,7 @@
 //! One recorder: a store on a simulated clock, its rollups, its server, and its part in a cluster.
+//!
+//! A [`StoppedNode`] opens its store to become an [`OpenedNode`], which starts as a [`Node`].
+//! Rollups and compactions run only when the test calls for them.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -20,10 +23,28 @@ use tidewire_store::{Store, StoreError, StoreOptions, TopicMeta};
 use super::crash_point::CrashPoint;
 use super::script::{TABLES, TOPIC};
 
+const DAY_SECONDS: u64 = 86_400;
+
+/// The settings that each recorder has for itself.
+#[derive(Clone, Copy, Default)]
+pub struct Settings {
+    /// How long rows are kept, as with `--keep`.
+    pub keep_days: Option<i64>,
+    /// How long a rollup of 30 minutes is kept, if there is one; 0 is for ever.
+    pub fine_rollup_days: Option<u64>,
+}
+
+/// A successful HTTP response.
+pub struct Response {
+    pub body: String,
+    pub has_note: bool,
+}
+
+/// A running recorder.
 pub struct Node {
     server: Server,
     worker: Option<ShardWorker>,
-    pub maker: Builder,
+    pub rollup_builder: Builder,
     pub cluster: Option<Cluster>,
     pub store: Arc<Store>,
     pub clock: Arc<AtomicI64>,
@@ -77,8 +98,8 @@ impl StoppedNode {
 }
 
 impl OpenedNode {
-    pub fn configure(&self, days: Option<i64>, fine: Option<u64>) {
-        configure(&self.store, days, fine);
+    pub fn configure(&self, settings: Settings) {
+        configure(&self.store, settings);
     }
 
     pub fn start(self, environment: &Environment) -> Node {
@@ -94,41 +115,54 @@ impl OpenedNode {
             extensions.sharding = Some(Arc::new(move || sharding.lock().unwrap().clone()));
             Cluster::start_with(&store, options, extensions).unwrap()
         });
+
         let options = ServerOptions { http: "127.0.0.1:0".parse().unwrap(), ..Default::default() };
         let server = Server::start(store.clone(), options).unwrap();
-        let maker = Builder::new(store.clone(), Vec::new());
+        let rollup_builder = Builder::new(store.clone(), Vec::new());
         let worker = ShardWorker::start(&store);
-        Node { server, worker, maker, cluster, store, clock, crash_point, dir, group }
+        Node { server, worker, rollup_builder, cluster, store, clock, crash_point, dir, group }
     }
 }
 
-/// Sets the retention and the rollups, and returns those.
-fn configure(store: &Store, days: Option<i64>, fine: Option<u64>) -> Vec<Spec> {
-    let rollup = |(seconds, days): (u64, u64)| Spec {
+/// Describes a rollup of all tables that is kept for `days`, or for ever if that is 0.
+fn rollup(every: Duration, days: u64) -> Spec {
+    Spec {
         tables: "?*".into(),
-        every: Duration::from_secs(seconds),
-        keep: (days > 0).then(|| Duration::from_secs(days * 86_400)),
-    };
-    let rollups: Vec<_> =
-        [(3600, 0)].into_iter().chain(fine.map(|days| (1800, days))).map(rollup).collect();
+        every,
+        keep: (days > 0).then(|| Duration::from_secs(days * DAY_SECONDS)),
+    }
+}
+
+/// Sets the retention and the rollups, and returns the rollups. The hourly one is always there.
+fn configure(store: &Store, settings: Settings) -> Vec<Spec> {
+    let mut rollups = vec![rollup(Duration::from_secs(3600), 0)];
+    if let Some(days) = settings.fine_rollup_days {
+        rollups.push(rollup(Duration::from_secs(1800), days));
+    }
+
     let patterns: Vec<_> =
-        rollups.iter().map(|it| (it.tables.clone(), it.every.as_nanos() as i64)).collect();
-    let rule = |days| Rule { tables: "*".into(), age: Duration::from_secs(days as u64 * 86_400) };
-    let retention =
-        Retention { rules: days.map(rule).into_iter().collect(), ..Retention::default() };
+        rollups.iter().map(|spec| (spec.tables.clone(), spec.every.as_nanos() as i64)).collect();
+    let rule =
+        |days| Rule { tables: "*".into(), age: Duration::from_secs(days as u64 * DAY_SECONDS) };
+    let retention = Retention {
+        rules: settings.keep_days.map(rule).into_iter().collect(),
+        ..Retention::default()
+    };
     store.configure_rollups(&patterns, Some(retention)).unwrap();
     rollups
 }
 
 impl Node {
-    pub fn configure(&mut self, days: Option<i64>, fine: Option<u64>) {
-        self.maker = Builder::new(self.store.clone(), configure(&self.store, days, fine));
+    pub fn configure(&mut self, settings: Settings) {
+        self.rollup_builder = Builder::new(self.store.clone(), configure(&self.store, settings));
     }
 
+    /// Returns how far the node has applied its group's log.
     pub fn reached(&self) -> u64 {
         self.store.replicator().map_or(0, |replicator| replicator.reached())
     }
 
+    /// Returns whether the node has got a peer's files, which it takes on at its next start.
     pub fn is_replaced(&self) -> bool {
         self.cluster.as_ref().is_some_and(Cluster::is_replaced)
     }
@@ -137,6 +171,7 @@ impl Node {
         self.cluster.iter().for_each(Cluster::order_expiry);
     }
 
+    /// Records a sample as if it came from the bus.
     pub fn capture(&self, sample: &Sample) -> Result<(), StoreError> {
         let store = &self.store;
         let topic = store.register_topic(&TopicMeta::raw(TABLES[TOPIC], "T"))?;
@@ -148,39 +183,48 @@ impl Node {
         replicator.captured(Captured::Samples(samples.into_bytes())).map(drop)
     }
 
-    pub fn stop(self, is_kill: bool) -> StoppedNode {
-        let Self { server, worker, maker, cluster, store, dir, group, .. } = self;
-        let address = cluster.as_ref().map(Cluster::address);
-        drop((server, worker, maker, cluster));
-        until("the store is free", || Arc::strong_count(&store) == 1);
-        let store = Arc::into_inner(store).unwrap();
-        if is_kill {
-            store.abandon();
-        } else {
+    pub fn kill(self) -> StoppedNode {
+        self.stop(Store::abandon)
+    }
+
+    pub fn close(self) -> StoppedNode {
+        self.stop(|store| {
             store.close().unwrap();
-        }
+        })
+    }
+
+    fn stop(self, end_store: impl FnOnce(Store)) -> StoppedNode {
+        let Self { server, worker, rollup_builder, cluster, store, dir, group, .. } = self;
+        let address = cluster.as_ref().map(Cluster::address);
+        drop((server, worker, rollup_builder, cluster));
+        until("the store is free", || Arc::strong_count(&store) == 1);
+        end_store(Arc::into_inner(store).unwrap());
         StoppedNode { dir, group, address, join: None }
     }
 
-    /// The head and the body of a response that has a status of 200 or 204.
-    pub fn post(&self, path: &str, kind: &str, body: &str) -> Result<(String, String), String> {
-        let (mut stream, mut response) =
-            (TcpStream::connect(self.server.address()).unwrap(), String::new());
+    /// Sends a request. An error in the body counts as a failure, whatever the status is.
+    pub fn post(&self, path: &str, content_type: &str, body: &str) -> Result<Response, String> {
+        let mut stream = TcpStream::connect(self.server.address()).unwrap();
         let head = format!(
-            "POST {path} HTTP/1.0\r\nhost: localhost\r\ncontent-type: {kind}\r\ncontent-length: {}",
+            "POST {path} HTTP/1.0\r\nhost: localhost\r\n\
+             content-type: {content_type}\r\ncontent-length: {}",
             body.len()
         );
         stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).unwrap();
+
+        let mut response = String::new();
         stream.read_to_string(&mut response).unwrap();
+        let is_success = |head: &str| head["HTTP/1.0 ".len()..].starts_with("20");
         match response.split_once("\r\n\r\n") {
-            Some((head, text)) if head[9..].starts_with("20") && !text.contains("\"error\"") => {
-                Ok((head.into(), text.into()))
+            Some((head, text)) if is_success(head) && !text.contains("\"error\"") => {
+                Ok(Response { body: text.into(), has_note: head.contains("tidewire-notes") })
             }
             _ => Err(format!("{body}: {response}")),
         }
     }
 
     pub fn influxql(&self, query: &str) -> Result<String, String> {
-        self.post("/query?epoch=ns", "application/vnd.influxql", query).map(|(_, text)| text)
+        self.post("/query?epoch=ns", "application/vnd.influxql", query)
+            .map(|response| response.body)
     }
 }

@@ -1,4 +1,5 @@
-//! A server on a free port, and `curl` as its client.
+//! The fixture of the server's tests: a new recording with a server on a free port, `curl` as its
+//! client, and functions that run other programs.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -40,6 +41,12 @@ impl TestServer {
         curl(&["--data-binary", "@-", &self.url(path)], body.as_ref())
     }
 
+    /// Sends a body with POST and a content type.
+    pub fn post_as(&self, path: &str, content_type: &str, body: &str) -> HttpResponse {
+        let header = format!("Content-Type: {content_type}");
+        curl(&["-H", &header, "--data-binary", "@-", &self.url(path)], body.as_bytes())
+    }
+
     pub fn get(&self, path: &str) -> HttpResponse {
         curl(&[&self.url(path)], b"")
     }
@@ -52,6 +59,7 @@ impl TestServer {
         curl(&["-X", "DELETE", &self.url(path)], b"")
     }
 
+    /// Writes line protocol to the default database.
     pub fn write(&self, lines: impl AsRef<[u8]>) -> HttpResponse {
         self.post("/write", lines)
     }
@@ -65,7 +73,8 @@ impl TestServer {
         response.json()["results"][0].to_string()
     }
 
-    /// The values of the first series in a result.
+    /// Runs an InfluxQL query, and returns the rows of its first series as compact JSON. Each row
+    /// of a `SELECT` begins with its time in nanoseconds.
     pub fn values(&self, query: &str) -> String {
         let response: Json = serde_json::from_str(&self.influxql(query)).unwrap();
         response["series"][0]["values"].to_string()
@@ -89,40 +98,39 @@ impl HttpResponse {
         self.json()["error"].as_str().unwrap_or_else(|| panic!("{self:?}")).to_owned()
     }
 
-    /// Asserts the status, and that the error message contains `words`.
+    /// Asserts the status, and that the error message contains `phrase`.
     #[track_caller]
-    pub fn assert_error(&self, status: u16, words: &str) {
-        assert!(self.status == status && self.error().contains(words), "{self:?}");
+    pub fn assert_error(&self, status: u16, phrase: &str) {
+        assert!(self.status == status && self.error().contains(phrase), "{self:?}");
     }
 
     pub fn header(&self, name: &str) -> Option<&str> {
-        let of = |line: &'_ str| {
-            line.split_once(": ").is_some_and(|(n, _)| n.eq_ignore_ascii_case(name))
-        };
-        let line = self.head.lines().find(|line| of(line))?;
-        line.split_once(": ").map(|(_, value)| value)
+        let mut headers = self.head.lines().filter_map(|line| line.split_once(": "));
+        headers.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
     }
 }
 
-/// Runs `curl` with these arguments.
+/// Runs `curl` with these arguments. It reads `input` where an argument is `@-`.
 pub fn curl(arguments: &[&str], input: &[u8]) -> HttpResponse {
     let mut command = Command::new("curl");
     command.args(["--silent", "--show-error", "--include", "--max-time", "60"]).args(arguments);
     let output = run(&mut command, input);
-    let (mut head, mut body) = split(&output);
+
+    // An interim "100 Continue" may precede the response.
+    let (mut head, mut body) = split_head(&output);
     while head.starts_with("HTTP/1.1 100") {
-        (head, body) = split(body);
+        (head, body) = split_head(body);
     }
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
     let status = status.unwrap_or_else(|| panic!("{arguments:?}: {output}"));
     HttpResponse { status, head: head.to_owned(), body: body.to_owned() }
 }
 
-fn split(text: &str) -> (&str, &str) {
+fn split_head(text: &str) -> (&str, &str) {
     text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no response: {text:?}"))
 }
 
-/// What a program prints. It must end well.
+/// Runs a program, which must succeed, and returns what it prints.
 pub fn run(command: &mut Command, input: &[u8]) -> String {
     let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let mut child = child.unwrap_or_else(|error| {
@@ -131,14 +139,15 @@ pub fn run(command: &mut Command, input: &[u8]) -> String {
     // It may end before it has read everything.
     let _ = child.stdin.take().unwrap().write_all(input);
     let output = child.wait_with_output().unwrap();
-    let (out, err) =
-        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+
+    let out = String::from_utf8_lossy(&output.stdout);
+    let err = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{command:?}: {out}{err}");
     out.into_owned()
 }
 
-/// Whether a program is there. Some systems have no package of it.
-pub fn has(program: &str, package: &str) -> bool {
+/// Returns whether a program can be run, and reports its missing package if not.
+pub fn is_installed(program: &str, package: &str) -> bool {
     if Command::new(program).arg("-version").output().is_ok() {
         return true;
     }
@@ -163,8 +172,9 @@ pub fn run_script(name: &str, arguments: &[&str]) -> String {
     run(script(name).args(arguments), b"")
 }
 
-/// Where a program of the tests is: on this system, or beside their Python. `None` if the system has no package of it.
-pub fn program(name: &str) -> Option<PathBuf> {
+/// Looks for a program on this system and beside the tests' Python. Returns `None` if the system
+/// has no package of it.
+pub fn find_program(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut folders: Vec<PathBuf> = std::env::split_paths(&path).collect();
     folders.extend(["/usr/sbin".into(), venv().join("programs/bin"), venv().join("programs/sbin")]);
