@@ -1,4 +1,5 @@
-//! What a replay keeps from bridges, and the collection points of other sites.
+//! Tests which replayed topics a bridge would forward, and that samples of other sites keep their
+//! collection points. Each recording has one topic, with one sample for each writer.
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -10,11 +11,12 @@ use tidewire_qos::{Duration, Qos};
 use tidewire_replay::{Reach, ReplayError, ReplayOptions, Summary};
 use tidewire_store::{Store, TopicMeta};
 
-use crate::common::{MS, START, TIMEOUT, listen, pair, sample};
+use crate::common::{MS, START, TIMEOUT, listen, number_payload, player_and_listener, sample};
 
 const TOPIC: &str = "rt/rosout";
 
-/// Records one sample of each writer, in this order. A point with a slash is that of a bridge's proxy.
+/// Records one sample of each writer, given as its point and its QoS, in this order.
+/// A point with a slash (`site/point`) belongs to the proxy writer of a bridge.
 fn record(dir: &Path, writers: &[(String, Qos)]) {
     let store = Store::open(dir, Default::default()).unwrap();
     let mut meta = TopicMeta::raw(TOPIC, "Number");
@@ -27,15 +29,16 @@ fn record(dir: &Path, writers: &[(String, Qos)]) {
         meta.add_writer(guid(index), &qos);
     }
     let topic = store.register_topic(&meta).unwrap();
+
     for (index, (point, _)) in writers.iter().enumerate() {
-        let mut sample = sample(point, 0, START + index as i64 * MS, vec![0, 1, 0, 0, 7]);
+        let mut sample = sample(point, 0, START + index as i64 * MS, number_payload(7));
         sample.info.writer = guid(index);
         store.append(topic, &sample).unwrap();
     }
     store.close().unwrap();
 }
 
-fn reliable(points: &[&str]) -> Vec<(String, Qos)> {
+fn reliable_writers(points: &[&str]) -> Vec<(String, Qos)> {
     points.iter().map(|point| (point.to_string(), Qos::reliable())).collect()
 }
 
@@ -44,15 +47,34 @@ fn play(player: &Participant, dir: &Path, reach: Reach) -> Result<Summary, Repla
     tidewire_replay::run_with_reach(player, &options, reach, &AtomicBool::new(false), &mut |_| ())
 }
 
-/// The point of each replayed sample, and whether a bridge would forward it.
-fn replayed(
+/// A replayed sample, as the listener sees it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Received {
+    point: String,
+    /// A bridge forwards the samples of writers that announce no origin.
+    is_forwarded: bool,
+}
+
+impl Received {
+    fn forwarded(point: &str) -> Self {
+        Self { point: point.to_owned(), is_forwarded: true }
+    }
+
+    fn local(point: &str) -> Self {
+        Self { point: point.to_owned(), is_forwarded: false }
+    }
+}
+
+/// Records and replays one sample of each writer. Returns what the listener gets, sorted.
+fn record_and_replay(
     (player, listener): &(Participant, Participant),
     writers: &[(String, Qos)],
     reach: Reach,
-) -> Vec<(String, bool)> {
+) -> Vec<Received> {
     let dir = tempfile::tempdir().unwrap();
     record(dir.path(), writers);
     let reader = listen(listener, TOPIC);
+
     std::thread::scope(|scope| {
         scope.spawn(|| play(player, dir.path(), reach).unwrap());
         let mut received = Vec::new();
@@ -61,8 +83,9 @@ fn replayed(
                 reader.recv_timeout(TIMEOUT).unwrap().unwrap().info;
             let origin = listener.origin_of(&writer);
             assert!(origin.iter().all(|origin| origin.site.is_empty()), "{origin:?}");
-            received.push((point.to_string(), origin.is_none()));
+            received.push(Received { point: point.to_string(), is_forwarded: origin.is_none() });
         }
+
         // The replay ends once its readers have polled again.
         assert!(reader.take().unwrap().is_none());
         received.sort();
@@ -72,45 +95,59 @@ fn replayed(
 
 #[test]
 fn a_topic_of_this_site_is_forwarded_unless_the_replay_is_local() {
-    let writers = reliable(&["talker"]);
-    assert_eq!(replayed(&pair(), &writers, Reach::Bridged), [("player".to_owned(), true)]);
-    assert_eq!(replayed(&pair(), &writers, Reach::Local), [("player".to_owned(), false)]);
+    let writers = reliable_writers(&["talker"]);
+
+    let bridged = record_and_replay(&player_and_listener(), &writers, Reach::Bridged);
+    let local = record_and_replay(&player_and_listener(), &writers, Reach::Local);
+
+    assert_eq!(bridged, [Received::forwarded("player")]);
+    assert_eq!(local, [Received::local("player")]);
 }
 
 #[test]
 fn a_topic_of_other_sites_stays_local_and_keeps_its_points() {
     // The offer of the first writer stands for the others, and has no origin.
     let points = ["office", "robot1/base", "robot2/base"];
-    let received = replayed(&pair(), &reliable(&points), Reach::Bridged);
-    assert_eq!(received, points.map(|point| (point.to_owned(), false)));
+
+    let received =
+        record_and_replay(&player_and_listener(), &reliable_writers(&points), Reach::Bridged);
+
+    assert_eq!(received, points.map(Received::local));
 }
 
 #[test]
 fn a_proxy_counts_although_the_recording_has_no_room_for_its_offer() {
+    // The lifespans make all offers differ, and the proxy comes last.
     let mut writers = Vec::new();
     for index in 0..10 {
         let lifespan = Duration::from_nanos((100 + index) * 1_000_000_000);
         let point = if index < 9 { "office" } else { "robot1/base" };
         writers.push((point.to_owned(), Qos { lifespan, ..Qos::reliable() }));
     }
-    let received = replayed(&pair(), &writers, Reach::Bridged);
-    assert!(received.iter().all(|(_, is_forwarded)| !is_forwarded), "{received:?}");
+
+    let received = record_and_replay(&player_and_listener(), &writers, Reach::Bridged);
+
+    assert!(received.iter().all(|sample| !sample.is_forwarded), "{received:?}");
 }
 
 #[test]
 fn hundreds_of_points_stay_local_within_the_writers_that_a_host_has() {
     let points: Vec<String> = (0..300).map(|index| format!("robot{index}/base")).collect();
-    let writers = reliable(&Vec::from_iter(points.iter().map(String::as_str)));
+    let writers = reliable_writers(&Vec::from_iter(points.iter().map(String::as_str)));
+
     // With 50 live writers, the replay leaves room below the host's limit of 64.
     for (live_writers, kept_points) in [(0, 32), (50, 5)] {
-        let participants = pair();
+        let participants = player_and_listener();
+        let (_, listener) = &participants;
         let topic = RawTopic::new(TOPIC, "Number", false);
         let _live: Vec<_> = (0..live_writers)
-            .map(|_| participants.1.raw_writer(&topic, &Qos::reliable()).unwrap())
+            .map(|_| listener.raw_writer(&topic, &Qos::reliable()).unwrap())
             .collect();
-        let received = replayed(&participants, &writers, Reach::Bridged);
-        assert!(received.iter().all(|(_, is_forwarded)| !is_forwarded));
-        let kept = received.iter().filter(|(point, _)| point != "player");
+
+        let received = record_and_replay(&participants, &writers, Reach::Bridged);
+
+        assert!(received.iter().all(|sample| !sample.is_forwarded));
+        let kept = received.iter().filter(|sample| sample.point != "player");
         assert_eq!(kept.count(), kept_points);
     }
 }
@@ -127,15 +164,19 @@ fn on_rustdds_nothing_is_sent_if_a_bridge_on_another_host_would_forward_it() {
     let _relay = bridge.relay_topics(&["*"], &["none"]).unwrap();
     let reader = listen(&bridge, TOPIC);
     let player = join("player");
+
     let deadline = std::time::Instant::now() + TIMEOUT;
     while player.relays_of(TOPIC).is_empty() {
         assert!(std::time::Instant::now() < deadline, "the bridge is not discovered");
         std::thread::sleep(std::time::Duration::from_millis(10));
     }
+
     for (point, reach) in [("robot1/base", Reach::Bridged), ("office", Reach::Local)] {
         let dir = tempfile::tempdir().unwrap();
-        record(dir.path(), &reliable(&[point]));
+        record(dir.path(), &reliable_writers(&[point]));
+
         let error = play(&player, dir.path(), reach).unwrap_err();
+
         assert!(matches!(error, ReplayError::CannotStayLocal { .. }), "{error}");
         assert!(error.to_string().contains("--dds cyclone"), "{error}");
     }

@@ -1,4 +1,5 @@
-//! Rows of tables are played as the samples they came in.
+//! Tests that the rows of a table are replayed as samples of the type `Row`.
+//! Most tests use a recording with the table `plant/cpu` and the topic `ticks`.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -6,25 +7,19 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::common::sample;
-use tidewire_bus::{Participant, Transports, TypedSample, testing};
+use crate::common::{
+    MS, SHM, START, TIMEOUT, keep_all, number_payload, participant, play, sample,
+    stop_after_recording,
+};
+use tidewire_bus::{Participant, TypedSample, testing};
 use tidewire_capture::{CaptureOptions, Recorder};
-use tidewire_qos::{History, Qos};
 use tidewire_replay::ReplayOptions;
-use tidewire_store::{Store, StoreReader, TableName, TopicMeta, Value, Want};
+use tidewire_store::{Kind, Store, StoreReader, TableName, TopicMeta, Value, Want};
 use tidewire_types::line::{Cell, Row, Scalar};
 
-const TIMEOUT: Duration = Duration::from_secs(20);
-const START: i64 = 1_700_000_000_000_000_000;
-const MS: i64 = 1_000_000;
-
-fn participant(domain: u16, name: &str) -> Participant {
-    let transports = Transports { dds: false, shm: true };
-    Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
-}
-
-/// A row a millisecond, of three hosts in turn, and beside it a topic with samples half-way between.
-fn recording(dir: &Path) {
+/// Records 90 rows, a millisecond apart, and 90 ticks half-way between them.
+/// The rows cycle through three hosts, and through one to five fields.
+fn record_table_and_topic(dir: &Path) {
     let store = Store::open(dir, Default::default()).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("ticks", "Number")).unwrap();
     let mut batch = store.batch();
@@ -44,14 +39,15 @@ fn recording(dir: &Path) {
             rows.set(column, value);
         }
         rows.end(series, START + i * MS);
+
         let time = START + i * MS + MS / 2;
-        store.append(topic, &sample("p", i as u64, time, vec![0, 1, 0, 0, i as u8])).unwrap();
+        store.append(topic, &sample("p", i as u64, time, number_payload(i as u8))).unwrap();
     }
     store.write(batch).unwrap();
     store.close().unwrap();
 }
 
-fn options(dir: &Path) -> ReplayOptions {
+fn full_speed(dir: &Path) -> ReplayOptions {
     ReplayOptions {
         rate: f64::INFINITY,
         keep_timestamps: true,
@@ -60,16 +56,23 @@ fn options(dir: &Path) -> ReplayOptions {
     }
 }
 
-fn run(bus: &Participant, options: &ReplayOptions) -> Vec<(String, u64, u64)> {
-    let summary = tidewire_replay::run(bus, options, &AtomicBool::new(false), &mut |_| ()).unwrap();
-    summary.topics.into_iter().map(|t| (t.topic, t.samples, t.skipped)).collect()
+/// What the summary of a replay says of one topic.
+#[derive(Debug, PartialEq)]
+struct Played {
+    topic: String,
+    samples: u64,
+    skipped: u64,
 }
 
-fn all() -> Qos {
-    Qos { history: History::KeepAll, ..Qos::reliable() }
+fn play_and_count(bus: &Participant, options: &ReplayOptions) -> Vec<Played> {
+    let topics = play(bus, options).unwrap().topics.into_iter();
+    topics
+        .map(|entry| Played { topic: entry.topic, samples: entry.samples, skipped: entry.skipped })
+        .collect()
 }
 
-fn take(reader: &tidewire_bus::Reader<Row>, count: usize) -> Vec<TypedSample<Row>> {
+/// Returns the next `count` rows, or fewer after the timeout.
+fn receive(reader: &tidewire_bus::Reader<Row>, count: usize) -> Vec<TypedSample<Row>> {
     let deadline = Instant::now() + TIMEOUT;
     let mut taken = Vec::new();
     while taken.len() < count && Instant::now() < deadline {
@@ -81,12 +84,17 @@ fn take(reader: &tidewire_bus::Reader<Row>, count: usize) -> Vec<TypedSample<Row
 #[test]
 fn rows_come_back_as_they_were_beside_topics() {
     let dir = tempfile::tempdir().unwrap();
-    recording(dir.path());
-    let bus = participant(testing::free_domain(), "player");
-    let reader = bus.reader::<Row>("plant/cpu", &all()).unwrap();
-    let played = run(&bus, &ReplayOptions { exclude: vec!["ticks".into()], ..options(dir.path()) });
-    assert_eq!(played, [("plant/cpu".to_owned(), 90, 0)]);
-    let rows = take(&reader, 90);
+    record_table_and_topic(dir.path());
+    let bus = participant(testing::free_domain(), "player", SHM);
+    let reader = bus.reader::<Row>("plant/cpu", &keep_all()).unwrap();
+
+    let played = play_and_count(
+        &bus,
+        &ReplayOptions { exclude: vec!["ticks".into()], ..full_speed(dir.path()) },
+    );
+
+    assert_eq!(played, [Played { topic: "plant/cpu".into(), samples: 90, skipped: 0 }]);
+    let rows = receive(&reader, 90);
     assert_eq!(rows.len(), 90);
     for (i, row) in (0..).zip(&rows) {
         assert_eq!(row.info.source_time, START + i * MS);
@@ -94,6 +102,8 @@ fn rows_come_back_as_they_were_beside_topics() {
         assert_eq!((&*row.data.point, &*row.data.tags), ("gw", host));
         assert_eq!(row.data.fields.len(), 1 + i as usize % 5);
     }
+
+    // The fifth row is the first with a field of each kind.
     let cell = |name: &str, value| Cell { name: name.into(), value };
     assert_eq!(
         rows[4].data.fields,
@@ -110,31 +120,37 @@ fn rows_come_back_as_they_were_beside_topics() {
 #[test]
 fn a_table_is_chosen_renamed_and_cut_like_a_topic() {
     let dir = tempfile::tempdir().unwrap();
-    recording(dir.path());
-    let bus = participant(testing::free_domain(), "player");
-    let reader = bus.reader::<Row>("test/cpu", &all()).unwrap();
-    let played = run(
-        &bus,
-        &ReplayOptions {
-            topics: vec!["plant/*".into()],
-            remap: vec!["plant/cpu:=test/cpu".parse().unwrap()],
-            start_offset: 0.020,
-            end_offset: Some(0.029),
-            ..options(dir.path())
-        },
-    );
-    assert_eq!(played, [("test/cpu".to_owned(), 10, 0)]);
-    let times: Vec<i64> = take(&reader, 10).iter().map(|row| row.info.source_time).collect();
+    record_table_and_topic(dir.path());
+    let bus = participant(testing::free_domain(), "player", SHM);
+    let reader = bus.reader::<Row>("test/cpu", &keep_all()).unwrap();
+    let options = ReplayOptions {
+        topics: vec!["plant/*".into()],
+        remap: vec!["plant/cpu:=test/cpu".parse().unwrap()],
+        start_offset: 0.020,
+        end_offset: Some(0.029),
+        ..full_speed(dir.path())
+    };
+
+    let played = play_and_count(&bus, &options);
+
+    assert_eq!(played, [Played { topic: "test/cpu".into(), samples: 10, skipped: 0 }]);
+    let times: Vec<i64> = receive(&reader, 10).iter().map(|row| row.info.source_time).collect();
     assert_eq!(times, (20..30).map(|i| START + i * MS).collect::<Vec<_>>());
 
-    // In time with the topics, and again and again.
+    assert_table_loops_in_step_with_topic(&bus, dir.path());
+}
+
+/// Loops the whole recording at four times its speed, until the third round.
+fn assert_table_loops_in_step_with_topic(bus: &Participant, dir: &Path) {
     let stop = AtomicBool::new(false);
-    let options =
-        ReplayOptions { loop_: true, rate: 4.0, wait: 0.0, ..ReplayOptions::new(dir.path()) };
-    let summary = tidewire_replay::run(&bus, &options, &stop, &mut |now| {
-        stop.store(now.round >= 3, Ordering::Relaxed);
+    let options = ReplayOptions { loop_: true, rate: 4.0, wait: 0.0, ..ReplayOptions::new(dir) };
+
+    let summary = tidewire_replay::run(bus, &options, &stop, &mut |progress| {
+        stop.store(progress.round >= 3, Ordering::Relaxed);
     });
     let summary = summary.unwrap();
+
+    // At least two rounds are complete, each with 180 samples over 89 recorded milliseconds.
     assert!(summary.rounds >= 3 && summary.samples >= 360, "{summary:?}");
     assert!(summary.elapsed_ns >= 2 * 89_000_000 / 4, "{summary:?}");
     let counts: Vec<u64> = summary.topics.iter().map(|topic| topic.samples).collect();
@@ -147,86 +163,104 @@ fn what_fits_no_sample_is_counted() {
     let store = Store::open(dir.path(), Default::default()).unwrap();
     let mut batch = store.batch();
     let rows = batch.rows(&TableName::new("t"));
-    let column = rows.column("v", Value::Integer(0).kind());
-    for (at, host) in
-        ["a".to_owned(), r"ends with \".to_owned(), "x".repeat(1100)].iter().enumerate()
-    {
+    let column = rows.column("v", Kind::Integer);
+    // The tags of a `Row` can hold neither a trailing backslash nor so long a value.
+    let hosts = ["a".to_owned(), r"ends with \".to_owned(), "x".repeat(1100)];
+    for (index, host) in hosts.iter().enumerate() {
         let series = rows.series([("host", host.as_str())]);
         rows.set(column, Value::Integer(1));
-        rows.end(series, START + at as i64);
+        rows.end(series, START + index as i64);
     }
     store.write(batch).unwrap();
     store.close().unwrap();
-    let bus = participant(testing::free_domain(), "player");
-    let played = run(&bus, &ReplayOptions { wait: 0.0, ..options(dir.path()) });
-    assert_eq!(played, [("t".to_owned(), 1, 2)]);
+    let bus = participant(testing::free_domain(), "player", SHM);
+
+    let played = play_and_count(&bus, &ReplayOptions { wait: 0.0, ..full_speed(dir.path()) });
+
+    assert_eq!(played, [Played { topic: "t".into(), samples: 1, skipped: 2 }]);
 }
 
-/// Every row of a recording, in words.
-fn rows(dir: &Path) -> BTreeMap<String, Vec<String>> {
+/// A row in a form that can be compared between recordings.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct StoredRow {
+    tags: BTreeMap<String, String>,
+    time: i64,
+    /// The kind and value of each field. They are text because a `Value` borrows from its reader.
+    cells: Vec<String>,
+}
+
+const ALL_TIMES: std::ops::RangeInclusive<i64> = i64::MIN..=i64::MAX;
+
+fn sorted_rows(view: &tidewire_store::TableView) -> Vec<StoredRow> {
+    let series = view.series_in(&ALL_TIMES);
+    let fields: Vec<usize> = (0..view.fields().len()).collect();
+
+    let mut rows = Vec::new();
+    let mut collect = |series: u32, piece: &tidewire_store::Piece<'_>| {
+        let mut tags = BTreeMap::new();
+        for (index, tag) in view.all_series().tags().enumerate() {
+            tags.insert(tag.to_string(), view.all_series().value(series, index).to_owned());
+        }
+        for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
+            let values = piece.cells.iter().map(|cells| cells.and_then(|cells| cells.get(row)));
+            let cells = values.map(|value| format!("{value:?}")).collect();
+            rows.push(StoredRow { tags: tags.clone(), time: *time, cells });
+        }
+        ControlFlow::Continue(())
+    };
+    view.read(&Want::new(&series, &fields), &mut collect).unwrap();
+    rows.sort();
+    rows
+}
+
+fn rows_by_table(dir: &Path) -> BTreeMap<String, Vec<StoredRow>> {
     let tables = StoreReader::open(dir).unwrap().tables();
-    let all = i64::MIN..=i64::MAX;
     let mut found = BTreeMap::new();
     for name in &tables.catalog().tables {
-        let view = tables.view(name, &all).unwrap().unwrap();
-        let (series, known) = (view.series_in(&all), view.all_series());
-        let fields: Vec<usize> = (0..view.fields().len()).collect();
-        let mut rows = Vec::new();
-        let mut take = |series: u32, piece: &tidewire_store::Piece<'_>| {
-            let tags = known.tags().enumerate();
-            let mut tags: Vec<_> =
-                tags.map(|(at, tag)| format!("{tag}={}", known.value(series, at))).collect();
-            tags.sort();
-            for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
-                let cells: Vec<_> = piece
-                    .cells
-                    .iter()
-                    .map(|cells| cells.and_then(|cells| cells.get(row)))
-                    .collect();
-                rows.push(format!("{tags:?} {time} {cells:?}"));
-            }
-            ControlFlow::Continue(())
-        };
-        view.read(&Want::new(&series, &fields), &mut take).unwrap();
-        rows.sort();
-        found.insert(name.to_string(), rows);
+        let view = tables.view(name, &ALL_TIMES).unwrap().unwrap();
+        found.insert(name.to_string(), sorted_rows(&view));
     }
     found
 }
 
 #[test]
 fn a_replay_that_is_recorded_is_the_same_table() {
-    let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    recording(dir.path());
+    let dir = tempfile::tempdir().unwrap();
+    let copy = tempfile::tempdir().unwrap();
+    record_table_and_topic(dir.path());
     let domain = testing::free_domain();
-    let (player, office) = (participant(domain, "player"), participant(domain, "desk"));
+    let player = participant(domain, "player", SHM);
+    let desk = participant(domain, "desk", SHM);
     let store = Store::open(copy.path(), Default::default()).unwrap();
     let types = tidewire_types::registry();
-    let recorder = Recorder::start(&office, store, CaptureOptions::default(), types).unwrap();
-    run(&player, &options(dir.path()));
-    let deadline = Instant::now() + TIMEOUT;
-    while recorder.stats().recorded() < 180 {
-        assert!(Instant::now() < deadline, "{:#?}", recorder.stats());
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    recorder.stop(TIMEOUT).unwrap();
-    let (ours, theirs) = (rows(copy.path()), rows(dir.path()));
-    assert_eq!(theirs["plant/cpu"].len(), 90);
-    assert_eq!(ours, theirs);
+    let recorder = Recorder::start(&desk, store, CaptureOptions::default(), types).unwrap();
+
+    play_and_count(&player, &full_speed(dir.path()));
+    let rows_and_ticks = 180;
+    stop_after_recording(recorder, rows_and_ticks);
+
+    let copied = rows_by_table(copy.path());
+    let original = rows_by_table(dir.path());
+    assert_eq!(original["plant/cpu"].len(), 90);
+    assert_eq!(copied, original);
 }
 
 #[test]
 fn a_table_that_is_called_as_a_topic_is_played_beside_it() {
     let dir = tempfile::tempdir().unwrap();
-    recording(dir.path());
-    // As in a recording of fields that was continued with lines.
+    record_table_and_topic(dir.path());
+    // The names clash if a measurement was first recorded as `Field` samples, and later as rows.
     let store = Store::open(dir.path(), Default::default()).unwrap();
     store.register_topic(&TopicMeta::raw("plant/cpu", "tidewire::line::Field")).unwrap();
     store.close().unwrap();
-    let bus = participant(testing::free_domain(), "replay");
-    let options = ReplayOptions { wait: 0.0, ..options(dir.path()) };
-    let played = run(&bus, &options).into_iter().map(|(topic, samples, _)| (topic, samples));
+    let bus = participant(testing::free_domain(), "replay", SHM);
+    let options = ReplayOptions { wait: 0.0, ..full_speed(dir.path()) };
+
+    let played =
+        play_and_count(&bus, &options).into_iter().map(|played| (played.topic, played.samples));
     let played: BTreeMap<String, u64> = played.collect();
+
+    // The table is played with the name of its database in front.
     assert_eq!(played["tidewire.plant/cpu"], 90);
     assert_eq!(played["ticks"], 90);
 }
