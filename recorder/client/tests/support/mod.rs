@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use tidewire_client::{Buffer, BufferOptions, Client, ClientOptions, Packing, Status};
 
-/// Whatever takes longer does not come.
+/// A wait that takes longer fails its test.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug, Default)]
 pub struct Request {
-    /// With its parameters.
+    /// The path with its query string.
     pub path: String,
     pub headers: HashMap<String, String>,
     /// Decompressed, unless it is compressed with zstd.
@@ -22,6 +22,7 @@ pub struct Request {
 }
 
 impl Request {
+    /// Looks a header up by its lower-case name. A missing header is empty.
     pub fn header(&self, name: &str) -> &str {
         self.headers.get(name).map_or("", String::as_str)
     }
@@ -31,12 +32,13 @@ impl Request {
     }
 }
 
-/// What a request gets.
+/// How the mock responds to a request.
 #[derive(Clone, Debug)]
 pub enum Reply {
+    /// A status code and a body.
     Status(u16, &'static str),
-    /// With a header line.
-    With(u16, &'static str, &'static str),
+    /// A response with one extra header line.
+    WithHeader { status: u16, header: &'static str, body: &'static str },
     /// The connection ends without a response.
     Nothing,
 }
@@ -54,12 +56,15 @@ pub struct Mock {
 impl Mock {
     pub fn new(handler: impl Fn(&Request) -> Reply + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, seen) =
-            (listener.local_addr().unwrap(), Arc::<Mutex<Vec<Request>>>::default());
-        let (handler, requests): (Arc<Handler>, _) = (Arc::new(handler), seen.clone());
+        let address = listener.local_addr().unwrap();
+        let handler: Arc<Handler> = Arc::new(handler);
+        let seen = Arc::<Mutex<Vec<Request>>>::default();
+
+        let requests = seen.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming() {
-                let (handler, requests) = (handler.clone(), requests.clone());
+                let handler = handler.clone();
+                let requests = requests.clone();
                 std::thread::spawn(move || serve(stream.unwrap(), &*handler, &requests));
             }
         });
@@ -79,48 +84,55 @@ impl Mock {
     }
 
     /// The requests so far.
-    pub fn seen(&self) -> Vec<Request> {
+    pub fn requests(&self) -> Vec<Request> {
         self.seen.lock().unwrap().clone()
     }
 }
 
+/// Responds to the requests of one connection until either side ends it.
 fn serve(stream: TcpStream, handler: &Handler, seen: &Mutex<Vec<Request>>) {
-    let (mut from, mut to) = (BufReader::new(stream.try_clone().unwrap()), stream);
-    while let Some(request) = read(&mut from, &mut to) {
+    let mut input = BufReader::new(stream.try_clone().unwrap());
+    let mut output = stream;
+    while let Some(request) = read_request(&mut input, &mut output) {
         seen.lock().unwrap().push(request.clone());
         let (status, header, body) = match handler(&request) {
             Reply::Status(status, body) => (status, "X-Is: a mock", body),
-            Reply::With(status, header, body) => (status, header, body),
+            Reply::WithHeader { status, header, body } => (status, header, body),
             Reply::Nothing => return,
         };
+
         let length = if status == 204 {
             String::new()
         } else {
             format!("Content-Length: {}\r\n", body.len())
         };
         let reply = format!("HTTP/1.1 {status} So\r\n{header}\r\n{length}\r\n{body}");
-        if to.write_all(reply.as_bytes()).is_err() {
+        if output.write_all(reply.as_bytes()).is_err() {
             return;
         }
     }
 }
 
-fn read(from: &mut impl BufRead, to: &mut impl Write) -> Option<Request> {
+/// Reads one HTTP request, or returns `None` when the connection has ended.
+fn read_request(input: &mut impl BufRead, output: &mut impl Write) -> Option<Request> {
     let mut line = String::new();
-    let mut next = || {
+    let mut next_line = || {
         line.clear();
-        from.read_line(&mut line).ok().filter(|read| *read > 0)?;
+        input.read_line(&mut line).ok().filter(|read| *read > 0)?;
         Some(line.trim_end().to_owned())
     };
-    let mut request = Request { path: next()?.split(' ').nth(1)?.to_owned(), ..Request::default() };
-    while let Some((name, value)) = next()?.split_once(": ") {
+    let mut request =
+        Request { path: next_line()?.split(' ').nth(1)?.to_owned(), ..Request::default() };
+    while let Some((name, value)) = next_line()?.split_once(": ") {
         request.headers.insert(name.to_lowercase(), value.to_owned());
     }
+
     if request.header("expect") == "100-continue" {
-        to.write_all(b"HTTP/1.1 100 Continue\r\n\r\n").ok()?;
+        output.write_all(b"HTTP/1.1 100 Continue\r\n\r\n").ok()?;
     }
+
     let mut body = vec![0; request.header("content-length").parse().unwrap_or(0)];
-    from.read_exact(&mut body).ok()?;
+    input.read_exact(&mut body).ok()?;
     if request.header("content-encoding") == "gzip" {
         flate2::read::GzDecoder::new(&body[..]).read_to_end(&mut request.body).unwrap();
     } else {
@@ -129,12 +141,12 @@ fn read(from: &mut impl BufRead, to: &mut impl Write) -> Option<Request> {
     Some(request)
 }
 
-/// Waits until a buffer's status is as it should be.
-pub fn until(buffer: &Buffer, is_so: impl Fn(&Status) -> bool) -> Status {
+/// Waits until a buffer's status meets a condition, and returns that status.
+pub fn wait_for_status(buffer: &Buffer, condition: impl Fn(&Status) -> bool) -> Status {
     let start = Instant::now();
     loop {
         let status = buffer.status();
-        if is_so(&status) {
+        if condition(&status) {
             return status;
         }
         assert!(start.elapsed() < TEST_TIMEOUT, "{status:?}");
@@ -142,7 +154,7 @@ pub fn until(buffer: &Buffer, is_so: impl Fn(&Status) -> bool) -> Status {
     }
 }
 
-/// What a server has that counts a batch once.
+/// The lines of a server that stores each batch once, by its idempotency key.
 #[derive(Debug, Default)]
 pub struct Ledger {
     batches: HashMap<String, Vec<u8>>,
@@ -150,7 +162,8 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    pub fn take(&mut self, request: &Request) {
+    /// Stores the lines of a new batch. A repeated key has to come with the same body.
+    pub fn store_once(&mut self, request: &Request) {
         let key = request.header("idempotency-key").to_owned();
         assert!(key.len() > 16, "{request:?}");
         if let Some(before) = self.batches.insert(key, request.body.clone()) {
