@@ -1,14 +1,17 @@
-//! What is written on the bus is in the recording, once, with its bytes, key, point and time.
+//! Tests that what is written on the bus is recorded once, with its bytes, key, point and time.
+//!
+//! Each test runs a recorder and writers in a domain of its own, waits for the recorder's counters,
+//! stops it, and reads the recording.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tidewire_bus::{Participant, RawTopic, Transports, now_ns, testing};
-use tidewire_capture::{CaptureOptions, Recorder, SnapshotOptions};
+use tidewire_bus::{Participant, RawTopic, Transports, Writer, now_ns, testing};
+use tidewire_capture::{CaptureOptions, CaptureStats, Recorder, SnapshotOptions};
 use tidewire_idl::{
-    Encoding, InstanceState, KeyHash, KeyReader, Sample, TypeRegistry, TypeSupport,
+    Encoding, Guid, InstanceState, KeyHash, KeyReader, Sample, TypeRegistry, TypeSupport,
 };
 use tidewire_qos::Qos;
 use tidewire_store::{Scan, Store, StoreReader};
@@ -22,13 +25,14 @@ fn untyped_recorder(bus: &Participant, dir: &Path, options: CaptureOptions) -> R
     Recorder::start(bus, store, options, TypeRegistry::new()).unwrap()
 }
 
+/// Reads the samples of a topic, by source time.
 fn stored(dir: &Path, topic: &str) -> Vec<Sample> {
     let reader = StoreReader::open(dir).unwrap();
     let mut samples = Vec::new();
     for chunk in reader.scan(&Scan::topic(topic)).unwrap() {
         samples.extend(chunk.unwrap().samples().unwrap());
     }
-    samples.sort_by_key(|s| (s.info.source_time, s.info.sequence));
+    samples.sort_by_key(|sample| (sample.info.source_time, sample.info.sequence));
     samples
 }
 
@@ -38,63 +42,61 @@ fn encoded<T: TypeSupport>(data: &T) -> Vec<u8> {
     payload
 }
 
-fn both_ways(transports: Transports) {
-    let domain = testing::free_domain();
-    let site = participant(domain, "plant", transports);
-    let office = participant(domain, "desk", transports);
-    let dir = tempfile::tempdir().unwrap();
-    let recorder = recorder(&office, dir.path(), CaptureOptions::default());
+fn stored_celsius(dir: &Path, topic: &str) -> Vec<f64> {
+    let decode = |sample: &Sample| Temperature::decode(&sample.payload).unwrap().celsius;
+    stored(dir, topic).iter().map(decode).collect()
+}
 
-    let vibration = site.writer::<Vibration>("plant/vibration", &blocking_qos()).unwrap();
-    let raw = RawTopic::new("plant/blob", "vendor::Blob", false);
-    let blob = site.raw_writer(&raw, &blocking_qos()).unwrap();
-    vibration.wait_for_readers(1, TIMEOUT).unwrap();
-    blob.wait_for_readers(1, TIMEOUT).unwrap();
+fn write_celsius(writer: &Writer<Temperature>, point: &str, celsius: i32) {
+    writer.write(&Temperature { point: point.into(), celsius: celsius.into() }).unwrap();
+}
 
-    let start = now_ns();
-    let mut expected = Vec::new();
-    for i in 0..500i64 {
-        let point = ["pump1", "pump2", "pump3"][i as usize % 3];
-        let data = Vibration { point: point.into(), x: i as f32, ..Default::default() };
-        vibration.write_at(&data, start + i).unwrap();
-        expected.push((start + i, point, data.key_hash(), encoded(&data)));
-        // RTPS pads payloads to whole words (RTPS 2.5, 9.4.1), so only such lengths come back as sent.
-        let bytes: Vec<u8> =
-            [0, 1, 0, 0].into_iter().chain((0..i % 16 * 4).map(|b| b as u8)).collect();
-        blob.write(&bytes, start + i, None).unwrap();
-    }
-    until_stats(&recorder, "1000 samples", |stats| stats.recorded() == 1000);
-    let stats = recorder.stop(TIMEOUT).unwrap();
+fn received_on(stats: &CaptureStats, topic: &str) -> u64 {
+    stats.topic(topic).map_or(0, |topic| topic.received)
+}
 
-    let found = stored(dir.path(), "plant/vibration");
-    assert_eq!(found.len(), expected.len());
-    for (found, (time, point, key, payload)) in found.iter().zip(&expected) {
+fn recorded_on(stats: &CaptureStats, topic: &str) -> u64 {
+    stats.topic(topic).map_or(0, |topic| topic.recorded)
+}
+
+/// Compares the recorded vibrations with those that were written, each with its source time.
+fn assert_vibrations_are_stored(dir: &Path, written: &[(i64, Vibration)], writer: Guid) {
+    let found = stored(dir, "plant/vibration");
+    assert_eq!(found.len(), written.len());
+    for (found, (time, data)) in found.iter().zip(written) {
         assert_eq!(found.info.source_time, *time);
-        assert_eq!(&*found.info.point, *point);
-        assert_eq!(found.info.key, *key);
-        assert_eq!(found.payload, *payload);
-        assert_eq!(found.info.writer, vibration.guid());
+        assert_eq!(*found.info.point, *data.point);
+        assert_eq!(found.info.key, data.key_hash());
+        assert_eq!(found.payload, encoded(data));
+        assert_eq!(found.info.writer, writer);
     }
-    let blobs = stored(dir.path(), "plant/blob");
+}
+
+/// The length of a blob after its CDR header. RTPS pads payloads to whole words (RTPS 2.5, 9.4.1),
+/// so only such lengths come back as they were sent.
+fn blob_body_len(index: usize) -> usize {
+    index % 16 * 4
+}
+
+/// A sample of an unknown type is recorded at the point that its participant names.
+fn assert_blobs_are_stored(dir: &Path, transports: Transports) {
+    let blobs = stored(dir, "plant/blob");
     assert_eq!(blobs.len(), 500);
     for (i, found) in blobs.iter().enumerate() {
-        assert_eq!(found.payload.len(), 4 + i % 16 * 4);
-        match transports.shm {
-            true => assert_eq!(&*found.info.point, "plant"),
+        assert_eq!(found.payload.len(), 4 + blob_body_len(i));
+        if transports.shm {
+            assert_eq!(&*found.info.point, "plant");
+        } else {
             // The DDS backend announces no participant names: digits of the GUID stand in.
-            false => assert_eq!(u32::from_str_radix(&found.info.point, 16).err(), None),
+            assert_eq!(u32::from_str_radix(&found.info.point, 16).err(), None);
         }
     }
-    for (topic, known) in [("plant/vibration", true), ("plant/blob", false)] {
-        let stats = stats.topic(topic).unwrap();
-        assert_eq!((stats.received, stats.recorded, stats.acknowledged), (500, 500, 500));
-        assert_eq!((stats.lost, stats.rejected, stats.malformed), (0, 0, 0));
-        assert_eq!(stats.known_type, known);
-        assert_eq!(stats.latency.count, 500);
-    }
-    let reader = StoreReader::open(dir.path()).unwrap();
+}
+
+fn assert_vibration_topic_is_described(dir: &Path) {
+    let reader = StoreReader::open(dir).unwrap();
     let topics: BTreeMap<_, _> =
-        reader.topics().into_iter().map(|t| (t.meta.name.clone(), t)).collect();
+        reader.topics().into_iter().map(|topic| (topic.meta.name.clone(), topic)).collect();
     let meta = &topics["plant/vibration"].meta;
     assert_eq!(meta.descriptor.as_ref(), Some(&*Vibration::descriptor()));
     assert!(meta.keyed);
@@ -103,15 +105,56 @@ fn both_ways(transports: Transports) {
     assert_eq!(topics["plant/vibration"].points, ["pump1", "pump2", "pump3"]);
 }
 
+/// Records 500 samples each of a type that the recorder knows and of one that it does not.
+fn record_known_and_unknown_type(transports: Transports) {
+    let domain = testing::free_domain();
+    let site = participant(domain, "plant", transports);
+    let office = participant(domain, "desk", transports);
+    let dir = tempfile::tempdir().unwrap();
+    let recorder = start_recorder(&office, dir.path(), CaptureOptions::default());
+
+    let vibration = site.writer::<Vibration>("plant/vibration", &blocking_qos()).unwrap();
+    let raw = RawTopic::new("plant/blob", "vendor::Blob", false);
+    let blob = site.raw_writer(&raw, &blocking_qos()).unwrap();
+    vibration.wait_for_readers(1, TIMEOUT).unwrap();
+    blob.wait_for_readers(1, TIMEOUT).unwrap();
+
+    let start = now_ns();
+    let mut written = Vec::new();
+    for i in 0..500i64 {
+        let point = ["pump1", "pump2", "pump3"][i as usize % 3];
+        let data = Vibration { point: point.into(), x: i as f32, ..Default::default() };
+        vibration.write_at(&data, start + i).unwrap();
+        written.push((start + i, data));
+
+        let body = (0..blob_body_len(i as usize)).map(|byte| byte as u8);
+        let bytes: Vec<u8> = [0, 1, 0, 0].into_iter().chain(body).collect();
+        blob.write(&bytes, start + i, None).unwrap();
+    }
+    until_stats(&recorder, "1000 samples", |stats| stats.recorded() == 1000);
+    let stats = recorder.stop(TIMEOUT).unwrap();
+
+    assert_vibrations_are_stored(dir.path(), &written, vibration.guid());
+    assert_blobs_are_stored(dir.path(), transports);
+    for (topic, known) in [("plant/vibration", true), ("plant/blob", false)] {
+        let stats = stats.topic(topic).unwrap();
+        assert_eq!((stats.received, stats.recorded, stats.acknowledged), (500, 500, 500));
+        assert_eq!((stats.lost, stats.rejected, stats.malformed), (0, 0, 0));
+        assert_eq!(stats.known_type, known);
+        assert_eq!(stats.latency.count, 500);
+    }
+    assert_vibration_topic_is_described(dir.path());
+}
+
 #[test]
 fn samples_of_any_source_time_are_recorded() {
-    let transports = Transports { dds: false, shm: true };
-    let bus = participant(testing::free_domain(), "plant", transports);
+    let bus = participant(testing::free_domain(), "plant", SHM);
     let dir = tempfile::tempdir().unwrap();
     let recorder = untyped_recorder(&bus, dir.path(), CaptureOptions::default());
     let writer =
         bus.raw_writer(&RawTopic::new("t", "vendor::Blob", false), &blocking_qos()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
+
     let times = [i64::MIN, now_ns(), i64::MAX];
     for time in times {
         writer.write(&[0, 1, 0, 0, 7, 7, 7, 7], time, None).unwrap();
@@ -119,33 +162,36 @@ fn samples_of_any_source_time_are_recorded() {
     until_stats(&recorder, "three samples", |stats| stats.recorded() == 3);
     assert!(!recorder.has_ended());
     let stats = recorder.stop(TIMEOUT).unwrap();
+
     assert_eq!(stats.topics[0].latency.max_ns, Some(i64::MAX), "{stats:#?}");
-    let found: Vec<i64> = stored(dir.path(), "t").iter().map(|s| s.info.source_time).collect();
+    let found: Vec<i64> =
+        stored(dir.path(), "t").iter().map(|sample| sample.info.source_time).collect();
     assert_eq!(found, times);
 }
 
 #[test]
 fn everything_is_recorded_over_shared_memory() {
-    both_ways(BOTH);
+    record_known_and_unknown_type(DDS_AND_SHM);
 }
 
 #[test]
 fn everything_is_recorded_over_dds() {
-    both_ways(Transports { dds: true, shm: false });
+    record_known_and_unknown_type(DDS);
 }
 
 #[test]
 fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
     let domain = testing::free_domain();
-    let site = participant(domain, "plant", BOTH);
-    let office = participant(domain, "desk", BOTH);
-    // Written before any reader exists: only a reader that requests history gets it.
+    let site = participant(domain, "plant", DDS_AND_SHM);
+    let office = participant(domain, "desk", DDS_AND_SHM);
+
+    // These samples are written before the recorder starts, so it has to ask for history.
     let early = site.writer::<Temperature>("t", &Qos::event()).unwrap();
     for i in 0..10 {
-        early.write(&Temperature { point: "early".into(), celsius: f64::from(i) }).unwrap();
+        write_celsius(&early, "early", i);
     }
     let dir = tempfile::tempdir().unwrap();
-    let recorder = recorder(&office, dir.path(), CaptureOptions::default());
+    let recorder = start_recorder(&office, dir.path(), CaptureOptions::default());
     until_stats(&recorder, "history", |stats| stats.recorded() == 10);
 
     let strict = site.writer::<Temperature>("t", &Qos::reliable()).unwrap();
@@ -157,51 +203,59 @@ fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
     }
     // The new writers' own readers are created once their QoS is discovered.
     until_stats(&recorder, "three writers", |stats| stats.topics[0].writers == 3);
-    // It also matches the reader for BEST_EFFORT writers, which does not record its samples.
+    // The reliable writer also matches the reader for BEST_EFFORT writers, which has to ignore it.
     strict.wait_for_readers(2, TIMEOUT).unwrap();
+
     for i in 0..50 {
         for (writer, point) in [(&early, "early"), (&strict, "strict"), (&loose, "loose")] {
-            writer.write(&Temperature { point: point.into(), celsius: f64::from(i) }).unwrap();
+            write_celsius(writer, point, i);
         }
         std::thread::sleep(Duration::from_millis(1));
     }
     until_stats(&recorder, "160 samples", |stats| stats.recorded() >= 160);
     let stats = recorder.stop(TIMEOUT).unwrap();
+
     let mut counts = BTreeMap::new();
     for sample in stored(dir.path(), "t") {
         *counts.entry(sample.info.point.to_string()).or_insert(0) += 1;
     }
     let expected = [("early", 60), ("loose", 50), ("strict", 50)];
-    assert_eq!(counts, expected.map(|(p, n)| (p.to_owned(), n)).into(), "{stats:#?}");
+    assert_eq!(
+        counts,
+        expected.map(|(point, count)| (point.to_owned(), count)).into(),
+        "{stats:#?}"
+    );
 }
 
 #[test]
 fn disposes_are_recorded_at_their_point() {
     let domain = testing::free_domain();
-    let bus = participant(domain, "plant", BOTH);
+    let bus = participant(domain, "plant", DDS_AND_SHM);
     let dir = tempfile::tempdir().unwrap();
-    let recorder = recorder(&bus, dir.path(), CaptureOptions::default());
+    let recorder = start_recorder(&bus, dir.path(), CaptureOptions::default());
     let writer = bus.writer::<Temperature>("t", &Qos::reliable()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
+
     let data = Temperature { point: "pump1".into(), celsius: 20.0 };
     writer.write(&data).unwrap();
     writer.dispose(&data).unwrap();
     until_stats(&recorder, "two samples", |stats| stats.recorded() == 2);
     let stats = recorder.stop(TIMEOUT).unwrap();
+
     assert_eq!(stats.topics[0].disposes, 1);
     let found = stored(dir.path(), "t");
-    let gone = found.iter().find(|s| s.info.state == InstanceState::Disposed).unwrap();
-    assert_eq!(&*gone.info.point, "pump1");
-    assert_eq!(gone.info.key, data.key_hash());
+    let dispose = found.iter().find(|sample| sample.info.state == InstanceState::Disposed).unwrap();
+    assert_eq!(&*dispose.info.point, "pump1");
+    assert_eq!(dispose.info.key, data.key_hash());
     let keys = KeyReader::new(&Temperature::descriptor()).unwrap();
-    assert_eq!(keys.key_hash_of_key(&gone.payload).unwrap(), data.key_hash());
-    assert_ne!(gone.info.key, KeyHash::default());
+    assert_eq!(keys.key_hash_of_key(&dispose.payload).unwrap(), data.key_hash());
+    assert_ne!(dispose.info.key, KeyHash::default());
 }
 
 #[test]
 fn options_choose_topics_and_a_second_type_is_reported() {
     let domain = testing::free_domain();
-    let bus = participant(domain, "plant", BOTH);
+    let bus = participant(domain, "plant", DDS_AND_SHM);
     let dir = tempfile::tempdir().unwrap();
     let options = CaptureOptions {
         topics: vec!["plant/*".into()],
@@ -214,6 +268,8 @@ fn options_choose_topics_and_a_second_type_is_reported() {
         writer.write(&[0, 1, 0, 0, 7], now_ns(), None).unwrap();
         writer
     };
+
+    // Only the first of these topics is selected.
     let _writers = [
         write("plant/a", "A"),
         write("plant/camera", "Image"),
@@ -221,9 +277,10 @@ fn options_choose_topics_and_a_second_type_is_reported() {
         write("exchange/quote", "Quote"),
     ];
     until_stats(&recorder, "one sample", |stats| stats.recorded() == 1);
-    let _other = write("plant/a", "B");
+    let _second_type = write("plant/a", "B");
     until_stats(&recorder, "a problem", |stats| !stats.problems.is_empty());
     let stats = recorder.stop(TIMEOUT).unwrap();
+
     assert_eq!(stats.topics.len(), 1);
     assert_eq!(stats.topics[0].topic, "plant/a");
     assert!(stats.problems[0].contains("is recorded with type A"), "{:?}", stats.problems);
@@ -231,58 +288,56 @@ fn options_choose_topics_and_a_second_type_is_reported() {
 
 #[test]
 fn a_restarted_recorder_records_no_history_twice() {
-    let bus = testing::free_domain();
-    let site = participant(bus, "plant", BOTH);
+    let domain = testing::free_domain();
+    let site = participant(domain, "plant", DDS_AND_SHM);
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
     let writer = site.writer::<Temperature>("state", &Qos::event()).unwrap();
-    let write = |i: i32| {
-        writer
-            .write(&Temperature { point: format!("pump{}", i % 3), celsius: f64::from(i) })
-            .unwrap();
-    };
+    let write = |i: i32| write_celsius(&writer, &format!("pump{}", i % 3), i);
     let options = CaptureOptions::default();
+
     (0..10).for_each(write);
-    let first = participant(bus, "recorder", BOTH);
-    let recorder_1 = recorder(&first, &dir, options.clone());
-    until_stats(&recorder_1, "history", |s| s.topics.iter().any(|t| t.recorded == 10));
-    recorder_1.stop(Duration::from_millis(200)).unwrap();
+    let first = participant(domain, "recorder", DDS_AND_SHM);
+    let first_recorder = start_recorder(&first, &dir, options.clone());
+    until_stats(&first_recorder, "history", |stats| recorded_on(stats, "state") == 10);
+    first_recorder.stop(Duration::from_millis(200)).unwrap();
     drop(first);
 
+    // The durable writer sends all 13 samples to the next recorder.
     (10..13).for_each(write);
-    let second = participant(bus, "recorder", BOTH);
-    let recorder_2 = recorder(&second, &dir, options);
-    until_stats(&recorder_2, "what came meanwhile", |s| s.topics.iter().any(|t| t.recorded == 3));
-    let stats = recorder_2.stop(Duration::from_millis(200)).unwrap();
+    let second = participant(domain, "recorder", DDS_AND_SHM);
+    let second_recorder = start_recorder(&second, &dir, options);
+    until_stats(&second_recorder, "what came meanwhile", |stats| recorded_on(stats, "state") == 3);
+    let stats = second_recorder.stop(Duration::from_millis(200)).unwrap();
+
     assert_eq!(stats.topics[0].repeated, 10);
-    let celsius: Vec<f64> = stored(&dir, "state")
-        .iter()
-        .map(|sample| Temperature::decode(&sample.payload).unwrap().celsius)
-        .collect();
-    assert_eq!(celsius, (0..13).map(f64::from).collect::<Vec<_>>());
+    assert_eq!(stored_celsius(&dir, "state"), (0..13).map(f64::from).collect::<Vec<_>>());
 }
 
 #[test]
 fn a_recording_stops_on_time_while_sources_keep_writing() {
     let domain = testing::free_domain();
     let dir = tempfile::tempdir().unwrap();
-    let office = participant(domain, "desk", BOTH);
-    let recorder = recorder(&office, dir.path(), CaptureOptions::default());
+    let office = participant(domain, "desk", DDS_AND_SHM);
+    let recorder = start_recorder(&office, dir.path(), CaptureOptions::default());
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            let site = participant(domain, "plant", BOTH);
+            let site = participant(domain, "plant", DDS_AND_SHM);
             let writer = site.writer::<Temperature>("t", &blocking_qos()).unwrap();
             while !done.load(Ordering::Relaxed) {
-                writer.write(&Temperature { point: "pump1".into(), celsius: 20.0 }).unwrap();
+                write_celsius(&writer, "pump1", 20);
                 std::thread::sleep(Duration::from_micros(200));
             }
         });
         until_stats(&recorder, "samples", |stats| stats.recorded() > 100);
+
         let cutoff = now_ns() + 200_000_000;
         let stats = recorder.stop_by(cutoff);
         done.store(true, Ordering::Relaxed);
-        let (stats, found) = (stats.unwrap(), stored(dir.path(), "t"));
+
+        let stats = stats.unwrap();
+        let found = stored(dir.path(), "t");
         assert_eq!(found.len() as u64, stats.recorded());
         assert!(found.iter().all(|sample| sample.info.reception_time <= cutoff));
     });
@@ -291,53 +346,62 @@ fn a_recording_stops_on_time_while_sources_keep_writing() {
 #[test]
 fn a_filter_records_part_of_a_topic_and_reports_when_it_cannot() {
     let domain = testing::free_domain();
-    let bus = participant(domain, "plant", BOTH);
+    let bus = participant(domain, "plant", DDS_AND_SHM);
     let dir = tempfile::tempdir().unwrap();
     let options = CaptureOptions {
         filters: vec![
             "plant/vib*:=x >= 5 AND point = 'p'".parse().unwrap(),
+            // The type of the next topic lacks the member, and that of the last is unknown.
             "plant/wrong:=speed > 3".parse().unwrap(),
             "plant/blob:=size > 3".parse().unwrap(),
         ],
         ..CaptureOptions::default()
     };
-    let recorder = recorder(&bus, dir.path(), options);
+    let recorder = start_recorder(&bus, dir.path(), options);
     let writer = bus.writer::<Vibration>("plant/vibration", &Qos::event()).unwrap();
-    let all = bus.writer::<Vibration>("plant/all", &Qos::event()).unwrap();
+    let unfiltered = bus.writer::<Vibration>("plant/all", &Qos::event()).unwrap();
     let _wrong = bus.writer::<Vibration>("plant/wrong", &Qos::event()).unwrap();
     let raw = RawTopic::new("plant/blob", "vendor::Blob", false);
     let _blob = bus.raw_writer(&raw, &Qos::event()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
-    all.wait_for_readers(1, TIMEOUT).unwrap();
+    unfiltered.wait_for_readers(1, TIMEOUT).unwrap();
+
     for i in 0..10u8 {
         let sample = Vibration { point: "p".into(), x: f32::from(i), ..Default::default() };
         writer.write(&sample).unwrap();
-        all.write(&sample).unwrap();
+        unfiltered.write(&sample).unwrap();
     }
     until_stats(&recorder, "all samples and problems", |stats| {
-        let seen = stats.topic("plant/vibration").is_some_and(|t| t.recorded + t.filtered == 10);
-        seen && stats.topic("plant/all").is_some_and(|t| t.recorded == 10)
-            && stats.problems.len() == 2
+        let is_filter_done = stats
+            .topic("plant/vibration")
+            .is_some_and(|topic| topic.recorded + topic.filtered == 10);
+        is_filter_done && recorded_on(stats, "plant/all") == 10 && stats.problems.len() == 2
     });
     let stats = recorder.stop(Duration::from_secs(5)).unwrap();
-    let t = stats.topic("plant/vibration").unwrap();
-    assert_eq!((t.recorded, t.received, t.filtered, t.lost), (5, 5, 5, 0));
+
+    let topic = stats.topic("plant/vibration").unwrap();
+    assert_eq!((topic.recorded, topic.received, topic.filtered, topic.lost), (5, 5, 5, 0));
     assert_eq!(stored(dir.path(), "plant/vibration").len(), 5);
-    let expected = stats.problems.join("\n");
-    for word in ["has no member `speed`", "plant/wrong", "vendor::Blob is not known", "add its IDL"]
+
+    // A topic whose filter cannot be applied is reported, and not recorded.
+    let problems = stats.problems.join("\n");
+    for expected in
+        ["has no member `speed`", "plant/wrong", "vendor::Blob is not known", "add its IDL"]
     {
-        assert!(expected.contains(word), "{expected}");
+        assert!(problems.contains(expected), "{problems}");
     }
     assert!(stats.topic("plant/wrong").is_none() && stats.topic("plant/blob").is_none());
-    for wrong in ["x > 3", ":=x > 3", "t:=x >"] {
-        assert!(wrong.parse::<tidewire_capture::TopicFilter>().is_err(), "{wrong}");
+
+    // A filter needs a topic and a complete condition.
+    for invalid in ["x > 3", ":=x > 3", "t:=x >"] {
+        assert!(invalid.parse::<tidewire_capture::TopicFilter>().is_err(), "{invalid}");
     }
 }
 
 #[test]
 fn a_snapshot_has_the_last_samples_and_the_state_from_before() {
     let domain = testing::free_domain();
-    let bus = participant(domain, "plant", Transports { dds: false, shm: true });
+    let bus = participant(domain, "plant", SHM);
     let dir = tempfile::tempdir().unwrap();
     let snapshot = SnapshotOptions { max_bytes: 60_000, on: vec!["alarm".into()], duration: None };
     let options = CaptureOptions {
@@ -345,42 +409,41 @@ fn a_snapshot_has_the_last_samples_and_the_state_from_before() {
         snapshot: Some(snapshot),
         ..CaptureOptions::default()
     };
-    let recorder = recorder(&bus, dir.path(), options);
+    let recorder = start_recorder(&bus, dir.path(), options);
     let writer = |topic: &str, qos: &Qos| bus.writer::<Temperature>(topic, qos).unwrap();
-    let (state, speed) = (writer("state", &Qos::event()), writer("speed", &blocking_qos()));
+    let state = writer("state", &Qos::event());
+    let speed = writer("speed", &blocking_qos());
     let alarm = writer("alarm", &blocking_qos());
     for writer in [&state, &speed, &alarm] {
         writer.wait_for_readers(1, TIMEOUT).unwrap();
     }
-    let write = |writer: &tidewire_bus::Writer<Temperature>, celsius: i32| {
-        writer.write(&Temperature { point: "p".into(), celsius: celsius.into() }).unwrap();
-    };
-    write(&state, -1);
-    until_stats(&recorder, "the state", |stats| {
-        stats.topic("state").is_some_and(|t| t.received == 1)
-    });
-    (0..1000).for_each(|i| write(&speed, i));
-    until_stats(&recorder, "all", |stats| stats.topic("speed").is_some_and(|t| t.received == 1000));
+
+    // Before a trigger, samples are only held in memory.
+    write_celsius(&state, "p", -1);
+    until_stats(&recorder, "the state", |stats| received_on(stats, "state") == 1);
+    for i in 0..1000 {
+        write_celsius(&speed, "p", i);
+    }
+    until_stats(&recorder, "all", |stats| received_on(stats, "speed") == 1000);
     assert_eq!(recorder.stats().recorded(), 0);
-    write(&alarm, 1);
-    until_stats(&recorder, "a snapshot", |stats| {
-        stats.topic("alarm").is_some_and(|t| t.recorded == 1)
-    });
-    let celsius = |topic: &str| -> Vec<i32> {
-        let decode = |sample: &Sample| Temperature::decode(&sample.payload).unwrap().celsius as i32;
-        stored(dir.path(), topic).iter().map(decode).collect()
-    };
-    let first = recorder.stats().topic("speed").unwrap().recorded as i32;
-    assert!((50..250).contains(&first), "{first} samples do not take 60 kB");
-    // Recording continues, and the next snapshot has what arrived since.
-    write(&speed, 1000);
-    until_stats(&recorder, "one more", |stats| {
-        stats.topic("speed").is_some_and(|t| t.received == 1001)
-    });
+
+    // An alarm stores as many of the last samples as fit into `max_bytes`.
+    write_celsius(&alarm, "p", 1);
+    until_stats(&recorder, "a snapshot", |stats| recorded_on(stats, "alarm") == 1);
+    let kept = recorded_on(&recorder.stats(), "speed") as i32;
+    assert!((50..250).contains(&kept), "{kept} samples do not take 60 kB");
+
+    // The next snapshot adds one speed. With the state and the alarm, that makes three more.
+    write_celsius(&speed, "p", 1000);
+    until_stats(&recorder, "one more", |stats| received_on(stats, "speed") == 1001);
     recorder.snapshot();
-    until_stats(&recorder, "all of it", |stats| stats.recorded() == first as u64 + 3);
-    write(&speed, 1001);
+    until_stats(&recorder, "all of it", |stats| stats.recorded() == kept as u64 + 3);
+
+    // A sample after the last snapshot is not stored.
+    write_celsius(&speed, "p", 1001);
     recorder.stop(TIMEOUT).unwrap();
-    assert_eq!(celsius("state"), [-1]);
-    assert_eq!(celsius("speed"), (1000 - first..=1000).collect::<Vec<_>>());
+
+    assert_eq!(stored_celsius(dir.path(), "state"), [-1.0]);
+    let expected: Vec<f64> = (1000 - kept..=1000).map(f64::from).collect();
+    assert_eq!(stored_celsius(dir.path(), "speed"), expected);
 }

@@ -1,10 +1,13 @@
-//! Snapshots go on after their trigger, and are listed in the recording, also after a crash.
+//! Tests the list of snapshots in a recording.
+//!
+//! In snapshot mode a recorder holds samples in memory until a trigger. It then stores them,
+//! records for a set time more, and adds the snapshot to the list that `finished` reads.
 
 use std::path::Path;
 use std::time::Duration;
 
 use tidewire_bus::origin::Origin;
-use tidewire_bus::{Participant, RawTopic, Transports, Writer, now_ns, testing};
+use tidewire_bus::{Participant, RawTopic, Writer, now_ns, testing};
 use tidewire_capture::snapshots::{SnapshotState, finished};
 use tidewire_capture::upload::Outbox;
 use tidewire_capture::{CaptureOptions, Recorder, SnapshotOptions, StartOptions};
@@ -15,12 +18,12 @@ use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
 
-pub const SHM: Transports = Transports { dds: false, shm: true };
+const DAY_NS: i64 = 86_400_000_000_000;
 
-/// Longer than any test.
+/// A snapshot that continues this long stays open until the test ends.
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// A recorder whose snapshots are triggered by the topic `alarm`.
+/// Starts a recorder whose snapshots are triggered by the topic `alarm` and continue for `after`.
 pub fn snapshot_recorder(bus: &Participant, dir: &Path, after: Duration) -> Recorder {
     let snapshot = SnapshotOptions { on: vec!["alarm".into()], ..SnapshotOptions::default() };
     let options = CaptureOptions { snapshot: Some(snapshot), ..CaptureOptions::default() };
@@ -31,13 +34,13 @@ pub fn snapshot_recorder(bus: &Participant, dir: &Path, after: Duration) -> Reco
         .unwrap()
 }
 
-fn writer(bus: &Participant, topic: &str) -> Writer<Temperature> {
+fn matched_writer(bus: &Participant, topic: &str) -> Writer<Temperature> {
     let writer = bus.writer(topic, &blocking_qos()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer
 }
 
-fn write(writer: &Writer<Temperature>, count: usize) {
+fn write_samples(writer: &Writer<Temperature>, count: usize) {
     for _ in 0..count {
         writer.write(&Temperature { point: "p".into(), celsius: 20.0 }).unwrap();
     }
@@ -48,12 +51,16 @@ fn a_snapshot_is_listed_when_its_time_is_up_and_checkpoints_have_the_list() {
     let bus = participant(testing::free_domain(), "plant", SHM);
     let dir = tempfile::tempdir().unwrap();
     let recorder = snapshot_recorder(&bus, dir.path(), Duration::from_millis(50));
-    let speed = writer(&bus, "speed");
-    write(&speed, 5);
-    until_stats(&recorder, "buffered", |stats| stats.snapshot.is_some_and(|it| it.held == 5));
-    write(&writer(&bus, "alarm"), 1);
+    let speed = matched_writer(&bus, "speed");
+
+    write_samples(&speed, 5);
+    until_stats(&recorder, "buffered", |stats| {
+        stats.snapshot.is_some_and(|snapshot| snapshot.held == 5)
+    });
+    write_samples(&matched_writer(&bus, "alarm"), 1);
     until("the list", || !finished(dir.path()).unwrap().is_empty());
-    write(&speed, 3);
+    // These samples come too late for the snapshot.
+    write_samples(&speed, 3);
     recorder.stop(TIMEOUT).unwrap();
 
     let [snapshot] = &finished(dir.path()).unwrap()[..] else { panic!("not one snapshot") };
@@ -61,6 +68,7 @@ fn a_snapshot_is_listed_when_its_time_is_up_and_checkpoints_have_the_list() {
     assert_eq!(snapshot.trigger.topic.as_deref(), Some("alarm"));
     assert!((snapshot.start_ns..=snapshot.end_ns).contains(&snapshot.trigger.time_ns));
     assert_eq!(snapshot.topics["speed"].samples, 5);
+
     let scratch = tempfile::tempdir().unwrap();
     let checkpoint = Checkpoint::take(dir.path(), scratch.path(), &|_| false).unwrap();
     assert!(checkpoint.files.iter().any(|file| file.name == "snapshots.jsonl"));
@@ -71,11 +79,12 @@ fn a_recorder_that_stops_lists_its_open_snapshot_as_interrupted() {
     let bus = participant(testing::free_domain(), "plant", SHM);
     let dir = tempfile::tempdir().unwrap();
     let recorder = snapshot_recorder(&bus, dir.path(), HOUR);
-    let speed = writer(&bus, "speed");
-    write(&speed, 5);
+    let speed = matched_writer(&bus, "speed");
+
+    write_samples(&speed, 5);
     recorder.snapshot();
     until_stats(&recorder, "the time before", |stats| stats.acknowledged() == 5);
-    write(&speed, 7);
+    write_samples(&speed, 7);
     until_stats(&recorder, "the time after", |stats| stats.acknowledged() == 12);
     assert!(finished(dir.path()).unwrap().is_empty());
     recorder.stop(TIMEOUT).unwrap();
@@ -95,7 +104,8 @@ fn a_trigger_from_a_site_with_a_slow_clock_counts_and_is_not_uploaded_back() {
     let topic = RawTopic::new("alarm", "Alarm", false);
     let alarm = bus.proxy_writer(&topic, None, &blocking_qos(), &origin).unwrap();
     alarm.wait_for_readers(1, TIMEOUT).unwrap();
-    alarm.write(&[0, 1, 0, 0], now_ns() - 86_400_000_000_000, None).unwrap();
+
+    alarm.write(&[0, 1, 0, 0], now_ns() - DAY_NS, None).unwrap();
     until("the list", || !finished(&recording).unwrap().is_empty());
     recorder.stop(TIMEOUT).unwrap();
 
