@@ -1,4 +1,6 @@
-//! Followers that accept the leader's files have the same rows as if each had written its own.
+//! Tests that followers which accept the leader's files have the same rows as if each had written
+//! its own. Three writers change a table each at random, and keep a map of what it should hold,
+//! while the three recorders are flushed and restarted at random.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -15,9 +17,15 @@ use tidewire_store::{Kind, Piece, Store, StoreOptions, TableName, Value, Want};
 
 use crate::{Node, until};
 
+const NODES: usize = 3;
+
+/// Values by table and time.
+type Rows = BTreeMap<(String, i64), i64>;
+
 impl Node {
     fn start(dir: &Path, join: &[String]) -> Self {
         Cluster::prepare(dir).unwrap();
+        // A small limit makes the recorders write files often.
         let options = StoreOptions { max_unsealed_bytes: 128 << 10, ..StoreOptions::default() };
         let store = Arc::new(Store::open(dir, options).unwrap());
         let mut options = ClusterOptions::new("127.0.0.1:0".parse().unwrap());
@@ -26,40 +34,47 @@ impl Node {
         Self { store, cluster }
     }
 
-    /// Rows by table and time.
-    fn rows(&self) -> BTreeMap<(String, i64), i64> {
-        let (tables, mut rows) = (self.store.tables(), BTreeMap::new());
+    fn rows(&self) -> Rows {
+        let tables = self.store.tables();
+        let mut rows = Rows::new();
         for name in tables.catalog().tables.iter().filter(|name| name.database != "_internal") {
-            let all = i64::MIN..=i64::MAX;
-            let Some(view) = tables.view(name, &all).unwrap() else { continue };
-            let series = view.series_in(&all);
+            let all_times = i64::MIN..=i64::MAX;
+            let Some(view) = tables.view(name, &all_times).unwrap() else { continue };
+            let series = view.series_in(&all_times);
             let want = Want::new(&series, &[0]);
-            let mut take = |_: u32, piece: &Piece<'_>| {
+            let mut collect = |_: u32, piece: &Piece<'_>| {
                 for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
                     let cell = piece.cells[0].and_then(|cells| cells.get(row));
                     let Some(Value::Integer(value)) = cell else { panic!("a row without a value") };
-                    let known = rows.insert((name.name.clone(), *time), value);
-                    assert_eq!(known, None, "twice");
+                    let previous = rows.insert((name.name.clone(), *time), value);
+                    assert_eq!(previous, None, "twice");
                 }
                 ControlFlow::Continue(())
             };
-            view.read(&want, &mut take).unwrap();
+            view.read(&want, &mut collect).unwrap();
         }
         rows
     }
 }
 
-/// One table, and what has to be in it.
-struct Owner {
+/// The only writer of one table.
+struct TableWriter {
     name: &'static str,
     rng: StdRng,
+    /// The latest time so far.
     time: i64,
+    /// The values that the table should hold, by time.
     rows: BTreeMap<i64, i64>,
+    /// The number of the current step, which is also the value that the step writes.
     steps: i64,
 }
 
-impl Owner {
-    /// Writes, corrects, deletes or drops, at any recorder.
+impl TableWriter {
+    fn new(name: &'static str, seed: u64) -> Self {
+        Self { name, rng: StdRng::seed_from_u64(seed), time: 0, rows: BTreeMap::new(), steps: 0 }
+    }
+
+    /// Makes one change through a random recorder: mostly a write, rarely a deletion or a drop.
     fn step(&mut self, nodes: &[Node]) {
         let store = &nodes[self.rng.random_range(0..nodes.len())].store;
         let table = TableName::new(self.name);
@@ -69,99 +84,124 @@ impl Owner {
                 store.drop_table(&table).unwrap();
                 self.rows.clear();
             }
-            1..4 if !self.rows.is_empty() => {
-                let (from, to) = (self.rng.random_range(0..=self.time), self.time);
-                let view = || store.tables().view(&table, &(0..=to)).unwrap();
-                until("it knows the table, too", || view().is_some());
-                let series = view().unwrap().series_in(&(0..=to));
-                store.delete(&table, &series, &(from..=to)).unwrap();
-                self.rows.retain(|at, _| !(from..=to).contains(at));
-            }
-            _ => {
-                let mut batch = store.batch();
-                let rows = batch.rows(&table);
-                let (series, column) = (rows.series([]), rows.column("value", Kind::Integer));
-                for _ in 0..self.rng.random_range(1..200) {
-                    self.time += 1;
-                    // Some correct what is there.
-                    let again = self.rng.random_bool(0.1);
-                    let at = if again { self.rng.random_range(0..self.time) } else { self.time };
-                    rows.set(column, Value::Integer(self.steps));
-                    rows.end(series, at);
-                    self.rows.insert(at, self.steps);
-                }
-                let key =
-                    IdempotencyKey { text: format!("{} {}", self.name, self.steps), body: None };
-                assert_eq!(store.write_once(&mut batch, key).unwrap(), Some(WriteOutcome::Written));
-            }
+            1..4 if !self.rows.is_empty() => self.delete_latest_rows(store, &table),
+            _ => self.write_rows(store, &table),
         }
+    }
+
+    fn delete_latest_rows(&mut self, store: &Store, table: &TableName) {
+        let from = self.rng.random_range(0..=self.time);
+        let to = self.time;
+        let view = || store.tables().view(table, &(0..=to)).unwrap();
+        until("it knows the table, too", || view().is_some());
+        let series = view().unwrap().series_in(&(0..=to));
+
+        store.delete(table, &series, &(from..=to)).unwrap();
+        self.rows.retain(|time, _| !(from..=to).contains(time));
+    }
+
+    fn write_rows(&mut self, store: &Store, table: &TableName) {
+        let mut batch = store.batch();
+        let rows = batch.rows(table);
+        let series = rows.series([]);
+        let column = rows.column("value", Kind::Integer);
+        for _ in 0..self.rng.random_range(1..200) {
+            self.time += 1;
+            let is_correction = self.rng.random_bool(0.1);
+            let time = if is_correction { self.rng.random_range(0..self.time) } else { self.time };
+            rows.set(column, Value::Integer(self.steps));
+            rows.end(series, time);
+            self.rows.insert(time, self.steps);
+        }
+
+        let key = IdempotencyKey { text: format!("{} {}", self.name, self.steps), body: None };
+        assert_eq!(store.write_once(&mut batch, key).unwrap(), Some(WriteOutcome::Written));
     }
 }
 
-/// Concurrent writers, while some recorders flush on their own and are restarted. Returns how many rows came in shipped files.
-fn run(seed: u64) -> u64 {
-    let dir = tempfile::tempdir().unwrap();
-    let path = |at: usize| dir.path().join(at.to_string());
-    let address_of = |node: &Node| node.cluster.address().to_string();
-    let mut nodes = vec![Node::start(&path(0), &[])];
-    for at in 1..3 {
-        let join = [address_of(&nodes[0])];
-        nodes.push(Node::start(&path(at), &join));
+fn expected_rows(writers: &[TableWriter]) -> Rows {
+    let mut rows = Rows::new();
+    for writer in writers {
+        for (time, value) in &writer.rows {
+            rows.insert((writer.name.to_owned(), *time), *value);
+        }
     }
-    let votes = |node: &Node| {
-        node.store
-            .replicator()
-            .unwrap()
-            .members()
-            .iter()
-            .filter(|it| it.votes && it.answers)
-            .count()
-    };
-    until("all count", || votes(&nodes[0]) == 3);
-    let owner = |(name, at): (&'static str, u64)| Owner {
-        name,
-        rng: StdRng::seed_from_u64(seed * 10 + at),
-        time: 0,
-        rows: BTreeMap::new(),
-        steps: 0,
-    };
-    let mut owners = [("flow", 1), ("level", 2), ("heat", 3)].map(owner);
-    let (mut rng, mut taken) = (StdRng::seed_from_u64(seed), 0);
+    rows
+}
+
+fn start_cluster(dir: &Path) -> Vec<Node> {
+    let mut nodes = vec![Node::start(&dir.join("0"), &[])];
+    for index in 1..NODES {
+        let join = [nodes[0].address()];
+        nodes.push(Node::start(&dir.join(index.to_string()), &join));
+    }
+    until("all count", || {
+        let members = nodes[0].store.replicator().unwrap().members();
+        members.iter().filter(|member| member.votes && member.answers).count() == NODES
+    });
+    nodes
+}
+
+/// Runs all writers at once, while random recorders flush on their own.
+fn write_while_flushing(nodes: &[Node], writers: &mut [TableWriter], rng: &mut StdRng) {
+    std::thread::scope(|scope| {
+        for writer in writers {
+            scope.spawn(move || (0..150).for_each(|_| writer.step(nodes)));
+        }
+        for _ in 0..rng.random_range(0..20) {
+            nodes[rng.random_range(0..NODES)].store.flush().unwrap();
+            sleep(Duration::from_millis(rng.random_range(0..40)));
+        }
+    });
+}
+
+/// Closes or crashes a recorder, and starts it again. Returns how many rows it had got in files.
+fn restart_random_node(dir: &Path, nodes: &mut Vec<Node>, rng: &mut StdRng) -> u64 {
+    let index = rng.random_range(0..NODES);
+    let join: Vec<String> = nodes.iter().map(Node::address).collect();
+    let Node { store, cluster } = nodes.remove(index);
+    let shipped = store.shipped_rows();
+
+    cluster.stop();
+    let store = Arc::into_inner(store).unwrap();
+    if rng.random_bool(0.5) {
+        store.close().unwrap();
+    } else {
+        store.abandon();
+    }
+
+    nodes.insert(index, Node::start(&dir.join(index.to_string()), &join));
+    shipped
+}
+
+/// Runs four rounds of writes, a comparison and a restart. Returns how many rows came in files.
+fn run_scenario(seed: u64) -> u64 {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = start_cluster(dir.path());
+    let mut writers = [
+        TableWriter::new("flow", seed * 10 + 1),
+        TableWriter::new("level", seed * 10 + 2),
+        TableWriter::new("heat", seed * 10 + 3),
+    ];
+    let mut rng = StdRng::seed_from_u64(seed);
+
+    let mut shipped = 0;
     for _ in 0..4 {
-        std::thread::scope(|scope| {
-            for owner in &mut owners {
-                let nodes = &nodes;
-                scope.spawn(move || (0..150).for_each(|_| owner.step(nodes)));
-            }
-            for _ in 0..rng.random_range(0..20) {
-                nodes[rng.random_range(0..3)].store.flush().unwrap();
-                sleep(Duration::from_millis(rng.random_range(0..40)));
-            }
-        });
-        let expected: BTreeMap<(String, i64), i64> = owners
-            .iter()
-            .flat_map(|it| it.rows.iter().map(|(at, value)| ((it.name.to_owned(), *at), *value)))
-            .collect();
+        write_while_flushing(&nodes, &mut writers, &mut rng);
+
+        let expected = expected_rows(&writers);
         for node in &nodes {
             until(&format!("all have the same, seed {seed}"), || node.rows() == expected);
         }
-        let (at, join) = (rng.random_range(0..3), nodes.iter().map(address_of).collect::<Vec<_>>());
-        let Node { store, cluster } = nodes.remove(at);
-        taken += store.shipped_rows();
-        cluster.stop();
-        let store = Arc::into_inner(store).unwrap();
-        match rng.random_bool(0.5) {
-            true => store.close().unwrap(),
-            // As if it had been killed.
-            false => store.abandon(),
-        }
-        nodes.insert(at, Node::start(&path(at), &join));
+
+        shipped += restart_random_node(dir.path(), &mut nodes, &mut rng);
     }
-    taken + nodes.iter().map(|node| node.store.shipped_rows()).sum::<u64>()
+    shipped + nodes.iter().map(|node| node.store.shipped_rows()).sum::<u64>()
 }
 
 #[test]
 fn rows_are_the_same_with_shipped_files() {
-    let taken: u64 = (1..=3).map(run).sum();
-    assert!(taken > 10_000, "others have made files of {taken} rows only");
+    let shipped: u64 = (1..=3).map(run_scenario).sum();
+
+    assert!(shipped > 10_000, "others have made files of {shipped} rows only");
 }

@@ -7,11 +7,27 @@ mod shards;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// One recorder of a cluster, running in this process.
 struct Node {
     store: Arc<tidewire_store::Store>,
     cluster: tidewire_cluster::Cluster,
 }
 
+impl Node {
+    /// The address at which other recorders join this one.
+    fn address(&self) -> String {
+        self.cluster.address().to_string()
+    }
+
+    /// Stops replicating and closes the store, so that the folder can be opened again.
+    fn stop(self) {
+        self.cluster.stop();
+        until("the store is released", || Arc::strong_count(&self.store) == 1);
+        Arc::into_inner(self.store).unwrap().close().unwrap();
+    }
+}
+
+/// Waits for a condition, and fails the test after a minute.
 fn until(what: &str, mut done: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !done() {

@@ -1,4 +1,9 @@
-//! Groups of one recorder in one process. `tests/tests` has processes that die, and queries.
+//! Tests a sharded cluster whose groups, of one recorder each, run in this process.
+//! `tests/tests` has recorders that get killed, and queries.
+//!
+//! Points are spread over *slots*. The shard map gives each slot an *owner*, the group that stores
+//! its data, and a *captor*, the group that records it from the bus. *Draining* moves a group's
+//! data to the others. Every write here covers all points, so a complete result counts `POINTS`.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -22,54 +27,67 @@ use crate::{Node, until};
 const HOUR: i64 = 3_600_000_000_000;
 const POINTS: usize = 40;
 
-fn start(
+/// A time in the first period, which is written before any second group exists.
+const EARLY: i64 = 5;
+
+/// The first value that is written during a drain.
+const FIRST_CONCURRENT_VALUE: i64 = 10;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    StoresOnly,
+    /// The group also records from the bus, so it can be a captor.
+    Records,
+}
+
+fn start_node(
     dir: &Path,
     group: &str,
     join: Option<&Node>,
-    records: bool,
+    role: Role,
 ) -> Result<Node, ClusterError> {
     let store = Arc::new(Store::open(dir, StoreOptions::default()).unwrap());
     let mut options = ClusterOptions::new("127.0.0.1:0".parse().unwrap());
-    options.join.extend(join.map(|node| node.cluster.address().to_string()));
+    options.join.extend(join.map(Node::address));
     let mut extensions = Extensions::default();
-    (extensions.group, extensions.records) = (Some(group.into()), records);
+    extensions.group = Some(group.into());
+    extensions.records = role == Role::Records;
     Ok(Node { cluster: Cluster::start_with(&store, options, extensions)?, store })
 }
 
-/// Returns once the group has slots.
-fn group(dir: &Path, name: &str, join: Option<&Node>, records: bool) -> Node {
-    let node = start(&dir.join(name), name, join, records).unwrap();
+/// Starts a group in a subfolder of its name, and waits until it owns slots.
+fn start_group(dir: &Path, name: &str, join: Option<&Node>, role: Role) -> Node {
+    let node = start_node(&dir.join(name), name, join, role).unwrap();
     until("the group is ready", || node.store.replicator().unwrap().trouble().is_none());
     if join.is_some() {
         until("it has slots", || {
-            map(&node).owners.at(i64::MAX).owners.has(map(&node).named(name).unwrap().id)
+            shard_map(&node)
+                .owners
+                .at(i64::MAX)
+                .owners
+                .has(shard_map(&node).named(name).unwrap().id)
         });
     }
     node
 }
 
-fn map(node: &Node) -> Arc<ShardMap> {
+fn shard_map(node: &Node) -> Arc<ShardMap> {
     node.store.shards().unwrap().map().unwrap().unwrap()
 }
 
-fn change(node: &Node, change: GroupChange) -> Result<(), String> {
+fn change_group(node: &Node, change: GroupChange) -> Result<(), String> {
     node.store.shards().unwrap().change(change).map_err(|error| error.to_string())
 }
 
+/// Asks a recorder to drain the group `name`, and waits until that owns nothing.
 fn drain(through: &Node, name: &str) {
-    change(through, GroupChange::Drain { name: name.into(), stays: false }).unwrap();
-    let id = map(through).named(name).unwrap().id;
-    until("it is drained", || !map(through).owns_anything(id));
+    change_group(through, GroupChange::Drain { name: name.into(), stays: false }).unwrap();
+    let id = shard_map(through).named(name).unwrap().id;
+    until("it is drained", || !shard_map(through).owns_anything(id));
 }
 
-fn stop(node: Node) {
-    node.cluster.stop();
-    until("the store is released", || Arc::strong_count(&node.store) == 1);
-    Arc::into_inner(node.store).unwrap().close().unwrap();
-}
-
-/// One row for each point.
-fn rows(store: &Store, time: i64, value: i64) -> Batch {
+/// A batch with one row for each point.
+fn row_per_point(store: &Store, time: i64, value: i64) -> Batch {
     let mut batch = store.routed_batch();
     let rows = batch.rows(&TableName::new("cpu"));
     for point in 0..POINTS {
@@ -81,17 +99,19 @@ fn rows(store: &Store, time: i64, value: i64) -> Batch {
     batch
 }
 
-/// How many rows of each time and value some recorders have together.
-fn stored(nodes: &[&Node]) -> BTreeMap<(i64, i64), usize> {
-    let (mut counts, all) = (BTreeMap::new(), i64::MIN..=i64::MAX);
+/// Counts the rows that the recorders have together, by time and value.
+fn row_counts(nodes: &[&Node]) -> BTreeMap<(i64, i64), usize> {
+    let mut counts = BTreeMap::new();
+    let all_times = i64::MIN..=i64::MAX;
     for node in nodes {
-        let Some(view) = node.store.tables().view(&TableName::new("cpu"), &all).unwrap() else {
+        let Some(view) = node.store.tables().view(&TableName::new("cpu"), &all_times).unwrap()
+        else {
             continue;
         };
-        let read = view.read(&Want::new(&view.series_in(&all), &[0]), &mut |_, piece| {
+        let read = view.read(&Want::new(&view.series_in(&all_times), &[0]), &mut |_, piece| {
             for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
                 let Some(Value::Integer(value)) = piece.cells[0].unwrap().get(row) else {
-                    panic!()
+                    panic!("a row without a value")
                 };
                 *counts.entry((*time, value)).or_default() += 1;
             }
@@ -102,103 +122,133 @@ fn stored(nodes: &[&Node]) -> BTreeMap<(i64, i64), usize> {
     counts
 }
 
+/// Writes ascending values while `action` runs, and returns the last. Each value overwrites the
+/// rows at `EARLY` and at `HOUR`, and adds rows at `HOUR + value`.
+fn write_during(store: &Store, action: impl FnOnce()) -> i64 {
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            let mut value = FIRST_CONCURRENT_VALUE;
+            loop {
+                for time in [EARLY, HOUR, HOUR + value] {
+                    store.write(row_per_point(store, time, value)).unwrap();
+                }
+                if is_done.load(Ordering::Acquire) {
+                    return value;
+                }
+                value += 1;
+            }
+        });
+        action();
+        is_done.store(true, Ordering::Release);
+        writer.join().unwrap()
+    })
+}
+
 #[test]
 fn a_new_group_takes_later_periods_and_a_drain_loses_no_concurrent_write() {
     let dir = tempfile::tempdir().unwrap();
-    let a = group(dir.path(), "a", None, false);
+    let a = start_group(dir.path(), "a", None, Role::StoresOnly);
     a.store.set_policy("plant", "week", Policy { duration: 168 * HOUR }, true).unwrap();
-    a.store.write(rows(&a.store, 5, 1)).unwrap();
+    a.store.write(row_per_point(&a.store, EARLY, 1)).unwrap();
     assert!(a.store.shards().is_none(), "one group has no map");
-    let b = group(dir.path(), "b", Some(&a), false);
+
+    let b = start_group(dir.path(), "b", Some(&a), Role::StoresOnly);
     assert_eq!(b.store.catalog().databases["plant"], a.store.catalog().databases["plant"]);
-    let c = group(dir.path(), "c", Some(&b), false);
+    let c = start_group(dir.path(), "c", Some(&b), Role::StoresOnly);
 
     // An overwrite of an old row finds its owner.
-    c.store.write(rows(&c.store, 5, 2)).unwrap();
-    assert_eq!(stored(&[&a]), [((5, 2), POINTS)].into());
-    b.store.write(rows(&b.store, HOUR, 3)).unwrap();
+    c.store.write(row_per_point(&c.store, EARLY, 2)).unwrap();
+    assert_eq!(row_counts(&[&a]), [((EARLY, 2), POINTS)].into());
+
+    // The rows of a later period are spread over all groups.
+    b.store.write(row_per_point(&b.store, HOUR, 3)).unwrap();
     for node in [&a, &b, &c] {
-        assert!((1..POINTS).contains(&stored(&[node])[&(HOUR, 3)]));
+        assert!((1..POINTS).contains(&row_counts(&[node])[&(HOUR, 3)]));
     }
 
-    let is_drained = AtomicBool::new(false);
-    let last = std::thread::scope(|scope| {
-        let writer = scope.spawn(|| {
-            let mut values = (10..).inspect(|value| {
-                for time in [5, HOUR, HOUR + value] {
-                    c.store.write(rows(&c.store, time, *value)).unwrap();
-                }
-            });
-            values.find(|_| is_drained.load(Ordering::Acquire)).unwrap()
-        });
-        drain(&b, "a");
-        is_drained.store(true, Ordering::Release);
-        writer.join().unwrap()
-    });
-    let expected =
-        [(5, last), (HOUR, last)].into_iter().chain((10..=last).map(|it| (HOUR + it, it)));
-    assert_eq!(stored(&[&b, &c]), expected.map(|row| (row, POINTS)).collect());
-    until("the old owner has purged its rows", || stored(&[&a]).is_empty());
+    // The first group is drained under a writer.
+    let last = write_during(&c.store, || drain(&b, "a"));
+    let overwritten = [(EARLY, last), (HOUR, last)];
+    let added = (FIRST_CONCURRENT_VALUE..=last).map(|value| (HOUR + value, value));
+    let expected = overwritten.into_iter().chain(added);
+    assert_eq!(row_counts(&[&b, &c]), expected.map(|row| (row, POINTS)).collect());
+    until("the old owner has purged its rows", || row_counts(&[&a]).is_empty());
 
     // The coordinator leaves, and the next group takes over.
-    change(&c, GroupChange::Remove { name: "a".into(), is_lost: false }).unwrap();
-    let refused = a.store.write(rows(&a.store, 7, 1)).unwrap_err().to_string();
+    change_group(&c, GroupChange::Remove { name: "a".into(), is_lost: false }).unwrap();
+    let refused = a.store.write(row_per_point(&a.store, 7, 1)).unwrap_err().to_string();
     assert!(refused.contains("group a was removed"), "{refused}");
-    stop(a);
-    c.store.delete_where(&Deletion::of(&TableName::new("cpu"), false, &(6..=i64::MAX))).unwrap();
+    a.stop();
+    let later_rows = Deletion::of(&TableName::new("cpu"), false, &(EARLY + 1..=i64::MAX));
+    c.store.delete_where(&later_rows).unwrap();
     drain(&c, "b");
-    assert_eq!(stored(&[&c]), [((5, last), POINTS)].into());
-    let error = change(&c, GroupChange::Drain { name: "c".into(), stays: false }).unwrap_err();
+    assert_eq!(row_counts(&[&c]), [((EARLY, last), POINTS)].into());
+
+    // The last group cannot be drained.
+    let error =
+        change_group(&c, GroupChange::Drain { name: "c".into(), stays: false }).unwrap_err();
     assert!(error.contains("no other group"), "{error}");
 }
 
 #[test]
 fn a_retry_completes_a_write_that_a_lost_group_has_failed() {
     let dir = tempfile::tempdir().unwrap();
-    let a = group(dir.path(), "a", None, false);
-    let b = group(dir.path(), "b", Some(&a), false);
-    let once = |text: &str, time| {
+    let a = start_group(dir.path(), "a", None, Role::StoresOnly);
+    let b = start_group(dir.path(), "b", Some(&a), Role::StoresOnly);
+    let write_once = |text: &str, time| {
         let key = IdempotencyKey { text: text.into(), body: Some(1) };
-        b.store.write_once(&mut rows(&b.store, time, 1), key)
+        b.store.write_once(&mut row_per_point(&b.store, time, 1), key)
     };
-    assert_eq!(once("first", 1).unwrap(), Some(WriteOutcome::Written));
-    assert_eq!(once("first", 1).unwrap(), Some(WriteOutcome::Before(Some(1))));
-    let lose = || change(&b, GroupChange::Remove { name: "a".into(), is_lost: true });
-    assert!(lose().unwrap_err().contains("not lost"));
 
-    stop(a);
-    let error = once("second", 2).unwrap_err();
+    assert_eq!(write_once("first", 1).unwrap(), Some(WriteOutcome::Written));
+    assert_eq!(write_once("first", 1).unwrap(), Some(WriteOutcome::Before(Some(1))));
+
+    // A group that answers cannot be declared lost.
+    let declare_lost = || change_group(&b, GroupChange::Remove { name: "a".into(), is_lost: true });
+    assert!(declare_lost().unwrap_err().contains("not lost"));
+
+    // While a group is down, a write fails and is stored only in part.
+    a.stop();
+    let error = write_once("second", 2).unwrap_err();
     assert!(
         matches!(&error, StoreError::GroupUnavailable { group, .. } if group == "a"),
         "{error}"
     );
-    assert!(stored(&[&b])[&(2, 1)] < POINTS);
-    lose().unwrap();
-    assert_eq!(once("second", 2).unwrap(), Some(WriteOutcome::Written));
-    assert_eq!(stored(&[&b])[&(2, 1)], POINTS);
+    assert!(row_counts(&[&b])[&(2, 1)] < POINTS);
+
+    // After the group's removal, a retry with the same key stores the rest.
+    declare_lost().unwrap();
+    assert_eq!(write_once("second", 2).unwrap(), Some(WriteOutcome::Written));
+    assert_eq!(row_counts(&[&b])[&(2, 1)], POINTS);
 
     // The lost group comes back, and learns that it is out.
-    let a = start(&dir.path().join("a"), "a", None, false).unwrap();
+    let a = start_node(&dir.path().join("a"), "a", None, Role::StoresOnly).unwrap();
     until("it knows", || {
-        a.store.replicator().unwrap().trouble().is_some_and(|it| it.contains("removed"))
+        a.store.replicator().unwrap().trouble().is_some_and(|trouble| trouble.contains("removed"))
     });
 }
 
 #[test]
 fn a_folder_keeps_its_group() {
     let dir = tempfile::tempdir().unwrap();
-    stop(group(dir.path(), "x", None, false));
-    let error = |group| start(&dir.path().join("x"), group, None, false).err().unwrap();
+    start_group(dir.path(), "x", None, Role::StoresOnly).stop();
+
+    let error =
+        |group| start_node(&dir.path().join("x"), group, None, Role::StoresOnly).err().unwrap();
     assert!(matches!(error("y"), ClusterError::OtherGroup { .. }));
     assert!(matches!(error("Group B"), ClusterError::GroupName(_)));
 }
 
-/// Submits what a recorder has read from the bus: one sample for each point, of writers whose samples all have one number.
+/// Submits samples as if the recorder had read them from the bus: one for each point, each from a
+/// writer of its own, all with this sequence number.
 fn capture(node: &Node, sequence: u64, source_time: i64) {
-    let (meta, mut samples) = (TopicMeta::raw("pump", "Pump"), Samples::default());
-    let (topic, replicator) =
-        (node.store.register_topic(&meta).unwrap(), node.store.replicator().unwrap());
+    let meta = TopicMeta::raw("pump", "Pump");
+    let topic = node.store.register_topic(&meta).unwrap();
+    let replicator = node.store.replicator().unwrap();
     replicator.change(Change::Topic { meta: meta.into() }).unwrap();
+
+    let mut samples = Samples::default();
     for point in 0..POINTS {
         let info = SampleInfo {
             source_time,
@@ -214,8 +264,8 @@ fn capture(node: &Node, sequence: u64, source_time: i64) {
     replicator.captured(Captured::Samples(samples.into_bytes())).unwrap();
 }
 
-/// How many samples of each sequence number some recorders have together.
-fn recorded(nodes: &[&Node]) -> BTreeMap<u64, usize> {
+/// Counts the samples that the recorders have together, by sequence number.
+fn sample_counts(nodes: &[&Node]) -> BTreeMap<u64, usize> {
     let mut counts = BTreeMap::new();
     for node in nodes.iter().filter(|node| node.store.has_topics()) {
         node.store.sync().unwrap();
@@ -232,54 +282,67 @@ fn recorded(nodes: &[&Node]) -> BTreeMap<u64, usize> {
 #[test]
 fn each_sample_is_stored_once_whichever_groups_capture_it() {
     let dir = tempfile::tempdir().unwrap();
-    let a = group(dir.path(), "a", None, true);
-    let b = group(dir.path(), "b", Some(&a), true);
-    let c = group(dir.path(), "c", Some(&a), false);
-    let (now, later) = (a.store.now(), a.store.now() + HOUR);
-    until("both capture", || map(&a).captors.at(later).owners.has(1) && map(&a) == map(&b));
-    // Before and after the captors change, on both recorders; then on only one of them.
+    let a = start_group(dir.path(), "a", None, Role::Records);
+    let b = start_group(dir.path(), "b", Some(&a), Role::Records);
+    let c = start_group(dir.path(), "c", Some(&a), Role::StoresOnly);
+    let now = a.store.now();
+    let later = a.store.now() + HOUR;
+    let id_of_b = 1;
+    until("both capture", || {
+        shard_map(&a).captors.at(later).owners.has(id_of_b) && shard_map(&a) == shard_map(&b)
+    });
+
+    // Both groups read the same samples, one of them twice. The samples' times lie before and after
+    // the change of captors.
     for (sequence, time) in [(1, now - HOUR), (2, later)] {
-        [&b, &a, &b].into_iter().for_each(|node| capture(node, sequence, time));
+        for node in [&b, &a, &b] {
+            capture(node, sequence, time);
+        }
     }
-    assert_eq!(recorded(&[&a, &b, &c]), [(1, POINTS), (2, POINTS)].into());
-    assert!([&a, &b, &c].iter().all(|node| recorded(&[node]).len() == 2));
+    assert_eq!(sample_counts(&[&a, &b, &c]), [(1, POINTS), (2, POINTS)].into());
+    assert!([&a, &b, &c].iter().all(|node| sample_counts(&[node]).len() == 2));
+
+    // Samples that only one group has read are stored completely, too.
     capture(&b, 3, later);
     until("the captor has been handed its part", || {
-        recorded(&[&a, &b, &c]).get(&3) == Some(&POINTS)
+        sample_counts(&[&a, &b, &c]).get(&3) == Some(&POINTS)
     });
 
     // The samples of an owner that is down wait for it.
-    stop(c);
-    [&a, &b].into_iter().for_each(|node| capture(node, 4, later));
-    let c = start(&dir.path().join("c"), "c", None, false).unwrap();
-    until("it has got them", || recorded(&[&a, &b, &c]).get(&4) == Some(&POINTS));
+    c.stop();
+    capture(&a, 4, later);
+    capture(&b, 4, later);
+    let c = start_node(&dir.path().join("c"), "c", None, Role::StoresOnly).unwrap();
+    until("it has got them", || sample_counts(&[&a, &b, &c]).get(&4) == Some(&POINTS));
     drain(&a, "c");
-    assert_eq!(recorded(&[&a, &b]), (1..=4).map(|sequence| (sequence, POINTS)).collect());
+    assert_eq!(sample_counts(&[&a, &b]), (1..=4).map(|sequence| (sequence, POINTS)).collect());
 
     // A captor is lost with samples that it has not confirmed. Others arrive after its removal.
-    stop(b);
+    b.stop();
     capture(&a, 5, later);
-    change(&a, GroupChange::Remove { name: "b".into(), is_lost: true }).unwrap();
+    change_group(&a, GroupChange::Remove { name: "b".into(), is_lost: true }).unwrap();
     capture(&a, 6, now + HOUR / 2);
     until("the remaining group has them", || {
-        [5, 6].iter().all(|sequence| recorded(&[&a]).get(sequence) == Some(&POINTS))
+        [5, 6].iter().all(|sequence| sample_counts(&[&a]).get(sequence) == Some(&POINTS))
     });
 }
 
 #[test]
 fn a_group_that_lags_does_not_repeat_the_samples_of_a_removed_captor() {
     let dir = tempfile::tempdir().unwrap();
-    let a = group(dir.path(), "a", None, true);
-    let b = group(dir.path(), "b", Some(&a), true);
+    let a = start_group(dir.path(), "a", None, Role::Records);
+    let b = start_group(dir.path(), "b", Some(&a), Role::Records);
     // The first group stays the captor of all that is older than the second.
     let earlier = a.store.now() - HOUR;
     capture(&a, 1, earlier);
     drain(&b, "a");
-    change(&b, GroupChange::Remove { name: "a".into(), is_lost: false }).unwrap();
-    until("it is removed", || map(&b).named("a").is_none());
+    change_group(&b, GroupChange::Remove { name: "a".into(), is_lost: false }).unwrap();
+    until("it is removed", || shard_map(&b).named("a").is_none());
 
+    // The second group only now reads the same samples, and then new ones.
     capture(&b, 1, earlier);
     capture(&b, 2, earlier);
-    until("the new samples are stored", || recorded(&[&b]).contains_key(&2));
-    assert_eq!(recorded(&[&b]), [(1, POINTS), (2, POINTS)].into());
+    until("the new samples are stored", || sample_counts(&[&b]).contains_key(&2));
+
+    assert_eq!(sample_counts(&[&b]), [(1, POINTS), (2, POINTS)].into());
 }
