@@ -1,13 +1,17 @@
-//! The fast path and the slow path agree on all lines.
+//! Tests `Lines`, the fast reader of line protocol: its refusals, its limits, and that it agrees on
+//! random and damaged lines with `expected`, a slow reference built on the general parser.
+//!
+//! Times are in microseconds, and the retention policy refuses those before -7.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::support::{expected, read, target};
+use crate::support::{Rows, expected, read, target};
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use tidewire_points::{Heads, Lines, Refusal};
+use tidewire_points::{Heads, Lines, Refusal, Report};
 use tidewire_table::{Batch, Registry};
 
+/// A head is a measurement with its tags. The last has a tag with a reserved name.
 const HEADS: [&str; 9] = [
     "cpu,host=a,zone=x",
     "cpu,host=b,zone=x",
@@ -20,36 +24,58 @@ const HEADS: [&str; 9] = [
     "mem,host=a,time=noon",
 ];
 
-const FIELDS: [&[&str]; 7] = [
-    &["user=", "1", "-2.5", "99.123456789012345", "1e3", ".5", "0", "3i"],
-    &["count=", "1i", "-7i", "9223372036854775807i", "12345678i", "1"],
-    &["total=", "1u", "18446744073709551615u", "123456789u", "1i"],
-    &["on=", "t", "F", "true", "False", "TRUE", "yes"],
-    &["text=", "\"\"", "\"a b,c=d\"", r#""say \"no\" \\""#, "\"two\nlines\"", "\"東京\"", "\"open"],
-    &[r"fill\ level=", "1", "2.25"],
-    &["times=", "1", "2", "3"],
+#[derive(Clone, Copy)]
+struct Field {
+    /// The escaped name, with its `=`.
+    prefix: &'static str,
+    /// The last value is drawn rarely. For most fields it is invalid or of another type.
+    values: &'static [&'static str],
+}
+
+const FIELDS: [Field; 7] = [
+    Field { prefix: "user=", values: &["1", "-2.5", "99.123456789012345", "1e3", ".5", "0", "3i"] },
+    Field { prefix: "count=", values: &["1i", "-7i", "9223372036854775807i", "12345678i", "1"] },
+    Field { prefix: "total=", values: &["1u", "18446744073709551615u", "123456789u", "1i"] },
+    Field { prefix: "on=", values: &["t", "F", "true", "False", "TRUE", "yes"] },
+    Field {
+        prefix: "text=",
+        values: &[
+            "\"\"",
+            "\"a b,c=d\"",
+            r#""say \"no\" \\""#,
+            "\"two\nlines\"",
+            "\"東京\"",
+            "\"open",
+        ],
+    },
+    Field { prefix: r"fill\ level=", values: &["1", "2.25"] },
+    Field { prefix: "times=", values: &["1", "2", "3"] },
 ];
 
-const PIECES: [&str; 25] = [
+/// Bits of syntax that [`damage`] inserts.
+const INSERTIONS: [&str; 25] = [
     " ", ",", "=", "\n", "\r\n", "\\", "\"", "#", "\t", "\0", "i", "u", "-", ".", "1", "=1",
     ",time=1", ",a=1", " 5", "é", "=\"", "\" ", "\",", "e9", "  ",
 ];
 
-fn line(rng: &mut StdRng) -> String {
+fn random_line(rng: &mut StdRng) -> String {
     let mut line = HEADS[rng.random_range(0..HEADS.len())].to_owned();
-    let mut fields: Vec<&[&str]> = FIELDS.to_vec();
+
+    let mut fields = FIELDS.to_vec();
     if rng.random_ratio(1, 4) {
-        let at = rng.random_range(0..fields.len());
-        fields.rotate_left(at);
+        let index = rng.random_range(0..fields.len());
+        fields.rotate_left(index);
     }
     fields.truncate(rng.random_range(1..=fields.len()));
-    for (at, field) in fields.iter().enumerate() {
-        line.push(if at == 0 { ' ' } else { ',' });
-        // Most values have the type that the field has mostly.
-        let usual = if rng.random_ratio(1, 20) { field.len() } else { field.len() - 1 };
-        line.push_str(field[0]);
-        line.push_str(field[rng.random_range(1..usual)]);
+    for (index, field) in fields.iter().enumerate() {
+        line.push(if index == 0 { ' ' } else { ',' });
+        let may_be_unusual = rng.random_ratio(1, 20);
+        let choices = if may_be_unusual { field.values.len() } else { field.values.len() - 1 };
+        line.push_str(field.prefix);
+        line.push_str(field.values[rng.random_range(0..choices)]);
     }
+
+    // The time is missing, overflows, is just too old, is just new enough, or is ordinary.
     match rng.random_range(0..8) {
         0 => {}
         1 => line.push_str(" 99999999999999999"),
@@ -60,56 +86,79 @@ fn line(rng: &mut StdRng) -> String {
     line
 }
 
+/// Cuts the text off, removes a byte, flips a bit, or inserts some syntax.
 fn damage(text: &mut Vec<u8>, rng: &mut StdRng) {
-    let at = rng.random_range(0..=text.len());
+    let index = rng.random_range(0..=text.len());
     match rng.random_range(0..4) {
-        0 => text.truncate(at),
-        1 if at < text.len() => drop(text.remove(at)),
-        2 if at < text.len() => text[at] ^= 1 << rng.random_range(0..8),
+        0 => text.truncate(index),
+        1 if index < text.len() => drop(text.remove(index)),
+        2 if index < text.len() => text[index] ^= 1 << rng.random_range(0..8),
         _ => {
-            let piece = PIECES[rng.random_range(0..PIECES.len())];
-            text.splice(at..at, piece.bytes());
+            let piece = INSERTIONS[rng.random_range(0..INSERTIONS.len())];
+            text.splice(index..index, piece.bytes());
         }
     }
+}
+
+/// Some lines, a fifth of them damaged, with mixed line ends and sometimes without the last.
+fn random_text(rng: &mut StdRng) -> Vec<u8> {
+    let mut text = Vec::new();
+    for _ in 0..rng.random_range(1..20) {
+        let mut line = random_line(rng).into_bytes();
+        if rng.random_ratio(1, 5) {
+            damage(&mut line, rng);
+        }
+        text.extend(line);
+        text.extend(if rng.random_ratio(1, 10) { "\r\n" } else { "\n" }.bytes());
+    }
+    if rng.random_ratio(1, 2) {
+        text.pop();
+    }
+    text
 }
 
 #[test]
 fn the_fast_and_the_slow_path_agree() {
     let mut rng = StdRng::seed_from_u64(1);
-    let (mut taken, mut refused) = (0, 0);
+    let mut taken = 0;
+    let mut refused = 0;
     for round in 0..3000 {
-        let (heads, registry, mut kinds) = (Heads::default(), Arc::default(), HashMap::new());
+        // The texts of a round share the cache of heads and the kinds of their fields.
+        let heads = Heads::default();
+        let registry = Arc::default();
+        let mut kinds = HashMap::new();
         for _ in 0..3 {
-            let mut text = Vec::new();
-            for _ in 0..rng.random_range(1..20) {
-                let mut line = line(&mut rng).into_bytes();
-                if rng.random_ratio(1, 5) {
-                    damage(&mut line, &mut rng);
-                }
-                text.extend(line);
-                text.extend(if rng.random_ratio(1, 10) { "\r\n" } else { "\n" }.bytes());
-            }
-            if rng.random_ratio(1, 2) {
-                text.pop();
-            }
+            let text = random_text(&mut rng);
             let shown = String::from_utf8_lossy(&text).into_owned();
-            let (rows, good, bad) = expected(&text, &mut kinds);
-            let max = if rng.random_ratio(1, 2) { text.len() + 1 } else { 40 };
-            let (found, report) = read(&heads, &registry, &text, || rng.random_range(1..=max));
+            let (rows, expected_taken, expected_refused) = expected(&text, &mut kinds);
+
+            let max_piece = if rng.random_ratio(1, 2) { text.len() + 1 } else { 40 };
+            let (found, report) =
+                read(&heads, &registry, &text, || rng.random_range(1..=max_piece));
+
             assert_eq!(found, rows, "round {round}: {shown}");
             assert_eq!(
                 (report.taken, report.refused),
-                (good, bad),
+                (expected_taken, expected_refused),
                 "round {round}: {shown}\n{report}"
             );
-            (taken, refused) = (taken + good, refused + bad);
+            taken += expected_taken;
+            refused += expected_refused;
         }
     }
+
+    // The generator has produced enough of both.
     assert!(taken > 50_000 && refused > 5_000, "{taken} taken, {refused} refused");
 }
 
+/// Reads a text in one piece into new tables.
+fn read_whole(text: &str) -> (Rows, Report) {
+    read(&Heads::default(), &Arc::default(), text.as_bytes(), || text.len())
+}
+
 fn refusals(text: &str) -> String {
-    read(&Heads::default(), &Arc::default(), text.as_bytes(), || text.len()).1.to_string()
+    let (_, report) = read_whole(text);
+    report.to_string()
 }
 
 #[test]
@@ -126,40 +175,53 @@ fn errors_have_a_position_and_a_reason() {
         refusals("t s=\"a\nb\" 1\nt v=1 -9"),
         "points beyond retention policy: line 3 is older than its retention policy keeps"
     );
+
     let far = refusals("t v=1 9223372036854775807");
     assert!(far.contains("is `precision` right?"), "{far}");
+
     let many = refusals(&"x\n".repeat(30));
     assert!(many.ends_with("\nand 20 more lines"), "{many}");
-    let wrong = read(&Heads::default(), &Arc::default(), b"t v=\xff\x1b[2J", || 100).1;
-    assert!(!wrong.to_string().contains('\x1b'), "{wrong}");
+
+    // A message does not pass escape sequences on to a terminal.
+    let (_, report) = read(&Heads::default(), &Arc::default(), b"t v=\xff\x1b[2J", || 100);
+    assert!(!report.to_string().contains('\x1b'), "{report}");
 }
 
 #[test]
 fn the_name_of_the_time_is_taken() {
     let text = "t,a=1 v=1 1\nt,time=1 v=1 2\nt v=1,time=5i 3\ntime v=1 4\n";
-    let (rows, report) = read(&Heads::default(), &Arc::default(), text.as_bytes(), || text.len());
+
+    let (rows, report) = read_whole(text);
+
     assert_eq!((rows.len(), report.taken, report.refused), (2, 2, 2));
     let message = report.to_string();
     let (tag, field) = message.split_once('\n').unwrap();
-    let tag_words = "invalid tag key: line 2: input tag \"time\" on measurement \"t\" is invalid";
-    assert!(tag.starts_with(tag_words), "{tag}");
-    let field_words =
+    let tag_refusal = "invalid tag key: line 2: input tag \"time\" on measurement \"t\" is invalid";
+    assert!(tag.starts_with(tag_refusal), "{tag}");
+    let field_refusal =
         "invalid field name: line 3: input field \"time\" on measurement \"t\" is invalid";
-    assert!(field.starts_with(field_words), "{field}");
+    assert!(field.starts_with(field_refusal), "{field}");
 }
 
 #[test]
 fn a_batch_never_outgrows_its_lines() {
-    let (heads, registry) = (Heads::default(), Arc::new(Registry::default()));
+    let heads = Heads::default();
+    let registry = Arc::new(Registry::default());
+    // Each line has a field of its own, so a single batch would have 20,000 columns.
     let text: String = (0..20_000).map(|i| format!("m f{i}=1 {i}\n")).collect();
     let mut lines = Lines::new(&heads, Batch::new(registry.clone()), target());
-    let (mut at, mut batches, mut rows) = (0, 0, 0);
-    while at < text.len() {
-        at += lines.read(&text.as_bytes()[at..], true);
-        assert!(at == text.len() || lines.is_full());
+
+    let mut index = 0;
+    let mut batches = 0;
+    let mut rows = 0;
+    while index < text.len() {
+        index += lines.read(&text.as_bytes()[index..], true);
+        assert!(index == text.len() || lines.is_full());
         let batch = lines.take(Batch::new(registry.clone()));
-        (batches, rows) = (batches + 1, rows + batch.len());
+        batches += 1;
+        rows += batch.len();
     }
+
     assert_eq!(rows, 20_000);
     assert!(batches > 5, "{batches}");
 }
@@ -167,7 +229,9 @@ fn a_batch_never_outgrows_its_lines() {
 #[test]
 fn a_line_after_a_refused_one_is_whole() {
     let text = "m a=1,b=2 1\nm a=3,b=x 2\nm b=4 3\nm a=5,a=6 4\nm a=7 5\n";
-    let (rows, report) = read(&Heads::default(), &Arc::default(), text.as_bytes(), || text.len());
+
+    let (rows, report) = read_whole(text);
+
     assert_eq!((rows.len(), report.refusals.len()), (3, 2));
     let last = rows.values().last().unwrap();
     assert_eq!(last.len(), 1);
@@ -178,7 +242,9 @@ fn a_line_after_a_refused_one_is_whole() {
 #[test]
 fn a_measurement_has_a_limited_number_of_tags() {
     let text: String = (0..1100).map(|i| format!("t,tag{i}=a v=1 {i}\n")).collect();
-    let (_, report) = read(&Heads::default(), &Arc::default(), text.as_bytes(), || text.len());
+
+    let (_, report) = read_whole(&text);
+
     assert_eq!((report.taken, report.refused), (1024, 76));
     let message = report.to_string();
     assert!(

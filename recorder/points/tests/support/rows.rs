@@ -1,4 +1,5 @@
-//! What a reader makes of bytes, as text.
+//! Runs the reader of any format over bytes, and returns its rows as sorted text that tests and
+//! fuzzing can compare.
 
 use std::sync::Arc;
 
@@ -8,17 +9,23 @@ use tidewire_table::{Batch, Registry};
 /// The time of points that have none.
 pub const NOW: i64 = 7;
 
-/// Each row of a batch: table, tags, time and values.
+/// Older points are beyond the retention policy.
+const OLDEST_NS: i64 = -5_000_000_000;
+
+/// Writes each row as `table,tag=value time field=Kind(value)`. Rows, tags and fields are sorted.
 pub fn shown(batch: Batch) -> Vec<String> {
     let mut rows = Vec::new();
     for (table, run) in batch.into_runs() {
-        let (series, schema) = (table.series.read(), table.schema.read());
+        let series = table.series.read();
+        let schema = table.schema.read();
         for span in &run.spans {
             let mut tags: Vec<String> = (series.tags().enumerate())
                 .map(|(tag, name)| format!(",{name}={}", series.value(span.series, tag)))
                 .filter(|tag| !tag.ends_with('='))
                 .collect();
             tags.sort();
+            let head = format!("{}{}", table.name, tags.concat());
+
             for row in span.rows() {
                 let mut values: Vec<String> = (run.columns.iter())
                     .filter_map(|(column, cells)| {
@@ -27,13 +34,7 @@ pub fn shown(batch: Batch) -> Vec<String> {
                     })
                     .collect();
                 values.sort();
-                rows.push(format!(
-                    "{}{} {}{}",
-                    table.name,
-                    tags.concat(),
-                    run.times[row],
-                    values.concat()
-                ));
+                rows.push(format!("{head} {}{}", run.times[row], values.concat()));
             }
         }
     }
@@ -41,30 +42,34 @@ pub fn shown(batch: Batch) -> Vec<String> {
     rows
 }
 
-/// Reads bytes that come in pieces, and in batches as they must.
+/// Reads bytes as if they arrived in pieces, and starts a new batch whenever one is full.
 pub fn read_all(
     format: &Format,
     registry: &Arc<Registry>,
     heads: &Heads,
     bytes: &[u8],
-    mut cut: impl FnMut() -> usize,
+    mut next_piece_len: impl FnMut() -> usize,
 ) -> (Vec<String>, Report) {
-    let target = Target { now: NOW, since: -5_000_000_000, ..Target::default() };
-    let batch = || Batch::new(registry.clone());
-    let mut reader = Reader::new(format, heads, batch(), target);
-    let (mut rows, mut start, mut end) = (Vec::new(), 0, 0);
+    let target = Target { now: NOW, since: OLDEST_NS, ..Target::default() };
+    let new_batch = || Batch::new(registry.clone());
+    let mut reader = Reader::new(format, heads, new_batch(), target);
+
+    let mut rows = Vec::new();
+    let mut consumed = 0;
+    let mut arrived = 0;
     loop {
-        end = (end + cut()).min(bytes.len());
-        let last = end == bytes.len();
-        start += reader.read(&bytes[start..end], last);
+        arrived = (arrived + next_piece_len()).min(bytes.len());
+        let is_last = arrived == bytes.len();
+        consumed += reader.read(&bytes[consumed..arrived], is_last);
         while reader.is_full() {
-            rows.extend(shown(reader.take(batch())));
-            start += reader.read(&bytes[start..end], last);
+            rows.extend(shown(reader.take(new_batch())));
+            consumed += reader.read(&bytes[consumed..arrived], is_last);
         }
-        if last {
+        if is_last {
             break;
         }
     }
+
     let (batch, report) = reader.end();
     rows.extend(shown(batch));
     rows.sort();
