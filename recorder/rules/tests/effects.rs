@@ -1,27 +1,33 @@
-//! Each kind of rule by what it does to rows.
+//! Tests what each kind of rule does to rows.
+//!
+//! `check` passes lines through one rule, in order. A case is a line and its expected outcome: the
+//! line that is stored, if any, and the reason of each failure, separated by ` | `.
 
 use crate::support::{check, check_in};
 
 #[test]
 fn ranges() {
-    let bad = ("m t=200,x=1 2", "t is 200, above 150");
+    let too_hot = "m t=200,x=1 2";
+    let reason = "t is 200, above 150";
     check(
         "{table: m, field: t, range: {min: -40, max: 150}}",
         &[
             ("m t=20,x=1 1", "m t=20,x=1 1"),
-            bad,
+            (too_hot, reason),
             ("m x=1 3", "m x=1 3"),
             ("m t=-41 4", "t is -41, below -40"),
         ],
     );
-    let rule = |fails| format!("{{field: 't*', range: {{max: 150}}, else: {fails}}}");
-    check(&rule("flag"), &[(bad.0, "m t=200,x=1 2 | t is 200, above 150")]);
-    check(&rule("drop"), &[bad]);
+
+    // `else` says what becomes of a row that fails.
+    let rule = |action| format!("{{field: 't*', range: {{max: 150}}, else: {action}}}");
+    check(&rule("flag"), &[(too_hot, "m t=200,x=1 2 | t is 200, above 150")]);
+    check(&rule("drop"), &[(too_hot, reason)]);
     check(
         &rule("clear"),
         &[
-            (bad.0, "m x=1 2 | t is 200, above 150"),
-            // Nothing is left of it.
+            (too_hot, "m x=1 2 | t is 200, above 150"),
+            // A row whose fields are all cleared is not stored.
             ("m t=200,t2=300 3", "t is 200, above 150 | t2 is 300, above 150"),
             ("m t2=3,t=200i 4", "m t2=3 4 | t is 200, above 150"),
         ],
@@ -37,10 +43,11 @@ fn rates_are_those_of_each_series() {
             ("m,p=b t=90 0", "m,p=b t=90 0"),
             ("m,p=a t=12 60000000000", "m,p=a t=12 60000000000"),
             ("m,p=a t=90 120000000000", "t went from 12 to 90 in 60s, more than 2 in 60s"),
-            // It is compared with what is stored.
+            // A value is compared with the last that was stored, and not with a rejected one.
             ("m,p=a t=8 180000000000", "m,p=a t=8 180000000000"),
-            // What is late, and what corrects a value.
+            // A late value is checked too.
             ("m,p=a t=50 90000000000", "t went from 8 to 50 in 90s, more than 2 in 60s"),
+            // A correction of the last value is not checked, nor is a value beyond `within`.
             ("m,p=a t=99 180000000000", "m,p=a t=99 180000000000"),
             ("m,p=a t=0 7200000000000", "m,p=a t=0 7200000000000"),
         ],
@@ -72,6 +79,7 @@ fn names() {
             ("old,h=a,host=b t=5 4", "it has both tags `h` and `host`"),
         ],
     );
+
     // Later rules know the new name.
     let both = "{rename: {table: new}}\n- {table: new, field: t, range: {max: 1}}";
     check(both, &[("old t=2 1", "t is 2, above 1")]);
@@ -82,19 +90,22 @@ fn a_lookup_table_from_excel_enriches_a_tag() {
     let dir = tempfile::tempdir().unwrap();
     let text = "\u{feff}pump;site;capacity;note\r\n7;Malmö;12,5;old\r\n8;Oslo;;\r\n";
     std::fs::write(dir.path().join("pumps.csv"), text).unwrap();
-    let rule = "{lookup: {file: pumps.csv, tag: pump, tags: [site], fields: [capacity, note]}";
+    let lookup = "lookup: {file: pumps.csv, tag: pump, tags: [site], fields: [capacity, note]}";
+
+    // By default, a row without a match passes unchanged.
     check_in(
         dir.path(),
-        &format!("{rule}}}"),
+        &format!("{{{lookup}}}"),
         &[
             ("m,pump=7 v=1 1", "m,pump=7,site=Malmö v=1,capacity=12.5,note=\"old\" 1"),
             ("m,pump=8,site=x v=1 2", "m,pump=8,site=Oslo v=1 2"),
             ("m,pump=9 v=1 3", "m,pump=9 v=1 3"),
         ],
     );
+
     check_in(
         dir.path(),
-        &format!("{rule}, else: quarantine}}"),
+        &format!("{{{lookup}, else: quarantine}}"),
         &[
             ("m,pump=9 v=1 1", "pumps.csv has no pump `9`"),
             ("m v=1 2", "it has no tag `pump` to look up"),
@@ -105,10 +116,11 @@ fn a_lookup_table_from_excel_enriches_a_tag() {
 #[test]
 fn tables_as_people_keep_them() {
     let dir = tempfile::tempdir().unwrap();
-    // Latin-1, a line break in a cell, cells that are missing at the end, empty lines, and a column without a name.
+    // The file has Latin-1, a line break in a cell, a short row, empty lines and an unnamed column.
     let text =
         b"\"Pump No.\" \tSite\tNote\t\n 007\tMalm\xf6\t\"old,\nbut runs\"\tx\n\n8\tOslo\n\t\t\t\n";
     std::fs::write(dir.path().join("pumps.txt"), text).unwrap();
+
     check_in(
         dir.path(),
         "{lookup: {file: pumps.txt, tag: pump, column: Pump No., tags: Site, fields: Note, encoding: latin1}}",
@@ -152,6 +164,8 @@ fn schemas_convert_what_loses_nothing() {
             ("m on=2i 7", "on is 2, not true or false"),
         ],
     );
+
+    // Undeclared tags and fields can also be dropped, or fail their row.
     check(&rule.replace("OTHERS", "drop"), &[("m,line=1,a=b level=1,z=1 1", "m,line=1 level=1 1")]);
     check(
         &rule.replace("OTHERS", "quarantine"),
@@ -164,6 +178,7 @@ fn schemas_convert_what_loses_nothing() {
 
 #[test]
 fn a_field_keeps_its_type() {
+    // This rule matches no field, so only the implicit check of types applies.
     check(
         "{field: none, range: {min: 0}}",
         &[
@@ -175,11 +190,14 @@ fn a_field_keeps_its_type() {
     );
 }
 
+/// An import keeps a value of bad quality as `t_bad`, with its status in `t_quality`.
 #[test]
 fn a_bad_value_follows_its_field_and_fails_no_check() {
     let bad = "m t_bad=500,t_quality=\"0\",u=1 1";
     check("{range: {max: 9}}", &[(bad, bad)]);
+    // Without a quality beside it, a field with that suffix is an ordinary one.
     check("{range: {max: 9}}", &[("m parts_bad=10 1", "parts_bad is 10, above 9")]);
+
     check("{schema: {fields: {t: float, u: float}, others: drop}}", &[(bad, bad)]);
     check("{field: t, convert: {factor: 2}}", &[(bad, "m t_bad=1000,t_quality=\"0\",u=1 1")]);
     check("{rename: {fields: {t: oil}}}", &[(bad, "m oil_bad=500,oil_quality=\"0\",u=1 1")]);

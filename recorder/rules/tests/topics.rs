@@ -1,9 +1,8 @@
-//! Rules that look at samples of topics, in front of a store.
+//! Tests rules for topics, which can pass, flag, drop or quarantine a sample, but never change it.
 
-use crate::support;
 use std::sync::Arc;
 
-use crate::support::engine;
+use crate::support::{engine, values};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use tidewire_idl::{Codec, Encoding, KeyHash, Sample, SampleInfo, TypeHandle, TypeRegistry};
@@ -15,21 +14,24 @@ struct Point { double x; double y; };
 struct Pump { @key string name; double level; Point accel; sequence<long> codes; };
 ";
 
-/// A store with a topic, and samples for it in JSON.
+/// A store with rules, which takes samples of the type `Pump` as JSON.
 struct Site {
     dir: tempfile::TempDir,
     store: Store,
     engine: Arc<RuleEngine>,
     ty: TypeHandle,
     codec: Codec,
+    /// The time of the last sample.
     time: i64,
 }
 
 impl Site {
     fn new(rules: &str) -> Self {
-        let (dir, engine) = (tempfile::tempdir().unwrap(), engine(rules, ".".as_ref()));
+        let dir = tempfile::tempdir().unwrap();
+        let engine = engine(rules, ".".as_ref());
         let store = Store::open(dir.path(), Default::default()).unwrap();
         store.set_write_hook(engine.clone());
+
         let mut types = TypeRegistry::new();
         types.add_str("pump.idl", TYPE).unwrap();
         let ty = types.get("Pump").unwrap();
@@ -37,13 +39,14 @@ impl Site {
         Self { dir, store, engine, ty, codec, time: 0 }
     }
 
-    /// Sends a sample, a second after the last one.
+    /// Sends a sample a second after the last one, and returns its payload.
     fn send(&mut self, topic: &str, json: &str) -> Vec<u8> {
         let descriptor = Some((*self.ty).clone());
         let meta = TopicMeta { keyed: true, descriptor, ..TopicMeta::raw(topic, "Pump") };
         let id = self.store.register_topic(&meta).unwrap();
         let value = self.codec.value_from_json(&serde_json::from_str(json).unwrap()).unwrap();
         let payload = self.codec.encode(&value, Encoding::default()).unwrap();
+
         self.time += 1_000_000_000;
         let name = value.get("name").and_then(|name| name.as_str()).unwrap_or_default();
         let info = SampleInfo {
@@ -51,6 +54,7 @@ impl Site {
             reception_time: self.time,
             writer: Default::default(),
             sequence: self.time as u64,
+            // The names of the pumps differ in length, which is enough for a key.
             key: KeyHash([name.len() as u8; 16]),
             state: Default::default(),
             point: "site".into(),
@@ -69,16 +73,33 @@ impl Site {
         };
         reader.merged(&[topic], None, None).unwrap().map(level).collect()
     }
+
+    /// The sorted values of one field of the quarantine table.
+    fn quarantined(&self, field: &str) -> Vec<String> {
+        let mut values = values(&self.store, QUARANTINE, field);
+        values.sort();
+        values
+    }
 }
 
-fn pump(name: &str, level: f64, x: f64) -> String {
-    format!(r#"{{"name": "{name}", "level": {level}, "accel": {{"x": {x}}}, "codes": [1, 2]}}"#)
+#[derive(Clone, Copy)]
+struct Pump {
+    name: &'static str,
+    level: f64,
+    accel_x: f64,
+    codes: [i32; 2],
 }
 
-#[test]
-fn a_sample_is_recorded_unchanged_or_quarantined() {
-    let mut site = Site::new(
-        "
+impl Pump {
+    fn json(self) -> String {
+        let Self { name, level, accel_x: x, codes } = self;
+        format!(
+            r#"{{"name": "{name}", "level": {level}, "accel": {{"x": {x}}}, "codes": {codes:?}}}"#
+        )
+    }
+}
+
+const RULES: &str = "
 rules:
 - {topic: pump, field: 'accel.*', range: {max: 5}}
 - {topic: pump, field: level, rate: {max: 10, per: 1s}, else: flag}
@@ -88,30 +109,43 @@ rules:
     memo.level = level;
     if level == before { drop(); }
     if codes[1] != 2 || accel.y > 0 || point != \"site\" { fail(`${name} of ${table}`); }
-",
-    );
-    for (name, level, x) in [("a", 1.0, 1.0), ("bb", 90.0, 1.0), ("a", 1.0, 1.0), ("a", 50.0, 1.0)]
-    {
-        site.send("pump", &pump(name, level, x));
-    }
-    let bad = site.send("pump", &pump("a", 52.0, 9.0));
-    site.send("pump", &pump("a", 53.0, 0.0).replace("[1, 2]", "[1, 3]"));
-    site.send("other", &pump("a", 7.0, 99.0));
+";
+
+#[test]
+fn a_sample_is_recorded_unchanged_or_quarantined() {
+    let mut site = Site::new(RULES);
+    let normal = Pump { name: "a", level: 1.0, accel_x: 1.0, codes: [1, 2] };
+
+    // Each instance has its own rate, so both of these pass.
+    site.send("pump", &normal.json());
+    site.send("pump", &Pump { name: "bb", level: 90.0, ..normal }.json());
+    // The script drops an unchanged level.
+    site.send("pump", &normal.json());
+    // A jump is flagged, but recorded.
+    site.send("pump", &Pump { level: 50.0, ..normal }.json());
+    // The range and the script each quarantine a sample.
+    let out_of_range = site.send("pump", &Pump { level: 52.0, accel_x: 9.0, ..normal }.json());
+    site.send("pump", &Pump { level: 53.0, accel_x: 0.0, codes: [1, 3], ..normal }.json());
+    // No rule applies to another topic.
+    site.send("other", &Pump { level: 7.0, accel_x: 99.0, ..normal }.json());
+
     assert_eq!(site.levels("pump"), [1.0, 90.0, 50.0]);
     assert_eq!(site.levels("other"), [7.0]);
-    let quarantine = |field| {
-        let mut all = support::values(&site.store, QUARANTINE, field);
-        all.sort();
-        all
-    };
     let reasons =
         ["a of pump", "accel.x is 9, above 5", "level went from 1 to 50 in 3s, more than 10 in 1s"];
-    assert_eq!(quarantine("reason"), reasons);
+    assert_eq!(site.quarantined("reason"), reasons);
     let row = r#"{"name":"a","level":52.0,"accel":{"x":9.0,"y":0.0},"codes":[1,2]}"#;
-    assert!(quarantine("row").contains(&row.to_owned()), "{:?}", quarantine("row"));
-    // Nothing is lost of the two that are not recorded.
-    let payloads = quarantine("payload");
-    assert!(payloads.len() == 2 && payloads.contains(&STANDARD.encode(&bad)), "{payloads:?}");
-    let counts: Vec<_> = site.engine.counts().iter().map(|it| (it.changed, it.failed)).collect();
+    assert!(site.quarantined("row").contains(&row.to_owned()), "{:?}", site.quarantined("row"));
+
+    // Quarantine has the whole payloads of the two samples that failed and were not recorded.
+    let payloads = site.quarantined("payload");
+    assert!(
+        payloads.len() == 2 && payloads.contains(&STANDARD.encode(&out_of_range)),
+        "{payloads:?}"
+    );
+
+    // The counters are those of the three rules and of the implicit check of types.
+    let counts: Vec<_> =
+        site.engine.counts().iter().map(|count| (count.changed, count.failed)).collect();
     assert_eq!(counts, [(0, 1), (0, 1), (1, 1), (0, 0)]);
 }
