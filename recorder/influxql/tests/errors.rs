@@ -1,4 +1,4 @@
-//! The messages of invalid statements.
+//! Tests the messages of invalid statements, and the limits on the size of a result.
 
 use crate::support::{Database, Server};
 use tidewire_influxql::{Options, Parameters, parse, parse_with, run};
@@ -6,6 +6,7 @@ use tidewire_influxql::{Options, Parameters, parse, parse_with, run};
 #[test]
 fn syntax_errors_name_position_and_remedy() {
     for (text, message) in [
+        // A token is missing or out of place.
         ("", "line 1, column 1: there is no statement; write one, such as SHOW MEASUREMENTS"),
         (
             "SELEC v FROM m",
@@ -28,6 +29,7 @@ fn syntax_errors_name_position_and_remedy() {
             "SELECT v = 5 FROM m",
             "line 1, column 8: `v = 5` is a condition, not a column; conditions belong after WHERE",
         ),
+        // A literal is invalid.
         (
             "SELECT v FROM m WHERE host = 'a",
             "line 1, column 30: this ' is not closed; close it in the same line; write \\' for one inside and \\n \
@@ -42,6 +44,7 @@ fn syntax_errors_name_position_and_remedy() {
             "line 1, column 36: `5x` is neither a number nor a duration; durations are integers with a unit: \
              500ms, 10s, 1h30m; names that begin with a digit need double quotes",
         ),
+        // A clause asks for something that does not exist.
         (
             "SELECT v FROM m ORDER BY v",
             "line 1, column 26: rows can only be ordered by time; write ORDER BY time DESC; for the greatest \
@@ -63,13 +66,17 @@ fn syntax_errors_name_position_and_remedy() {
     ] {
         assert_eq!(parse(text).unwrap_err().to_string(), message, "{text}");
     }
+
+    // Parameters are an object of plain values.
     let parameters: Parameters = r#"{"b": 5}"#.parse().unwrap();
     assert!(parse_with("SELECT v FROM m WHERE a = $b", &parameters).is_ok());
-    assert!(r#"{"b": []}"#.parse::<Parameters>().is_err() && "5".parse::<Parameters>().is_err());
+    assert!(r#"{"b": []}"#.parse::<Parameters>().is_err());
+    assert!("5".parse::<Parameters>().is_err());
 }
 
-fn server() -> Server {
-    let mut server = Server::new(7, false);
+/// A database in memory with 60 rows of one pump, a second apart, whose flow counts from 0.
+fn pump_server() -> Server {
+    let mut server = Server::with_small_chunks();
     let lines: String =
         (0..60).map(|i| format!("pump,site=oslo flow={i},state=\"on\" {i}000000000\n")).collect();
     server.write("autogen", &lines, "n");
@@ -79,6 +86,7 @@ fn server() -> Server {
 #[test]
 fn what_does_not_fit_together_has_a_remedy() {
     for (text, message) in [
+        // A function is unknown, or does not fit its arguments or the other columns.
         ("SELECT maen(flow) FROM pump", "there is no function maen(); did you mean mean()?"),
         (
             "SELECT mean(flow), site FROM pump",
@@ -90,6 +98,7 @@ fn what_does_not_fit_together_has_a_remedy() {
             "mean() expects numbers, and state::string is a string; count(), distinct(), first(), last() and \
              mode() take any field",
         ),
+        // A condition on time is invalid.
         (
             "SELECT flow FROM pump WHERE site = 'oslo' OR time > 5",
             "`site = 'oslo' OR time > 5` combines a time condition with OR; times can only be joined by AND; send two \
@@ -100,11 +109,13 @@ fn what_does_not_fit_together_has_a_remedy() {
             "`time > 'yesterday'` compares a time with something else; write time > now() - 1h, time >= \
              '2024-06-01 12:00:00' or time < 1717200000000ms",
         ),
+        // The source is invalid.
         ("SELECT flow FROM own.pump", "there is no retention policy `own`; there are: autogen"),
         (
             "SELECT flow FROM a..pump, b..pump",
             "the statement reads two databases, `a` and `b`; send a separate query to each of them",
         ),
+        // The range is too long, or its date lacks quotes.
         (
             "SELECT max(flow) FROM pump WHERE time > 0 AND time < 10000d GROUP BY time(1s)",
             "the result would have more than 1000 rows; select a shorter time, a longer interval in GROUP BY \
@@ -114,25 +125,27 @@ fn what_does_not_fit_together_has_a_remedy() {
             "SELECT flow FROM pump WHERE time >= 2024-06-01",
             "`2024 - 6 - 1` without quotes is a subtraction; put the date in quotes: time >= '2024-06-01'",
         ),
+        // `run` only reads.
         (
             "DELETE FROM pump WHERE flow = 5",
             "this statement modifies data; send it to a server that accepts writes",
         ),
     ] {
-        let view = server().store.view(7, false);
+        let view = pump_server().snapshot();
         let options = Options { most_rows: 1000, ..Options::default() };
+
         let error = run(&parse(text).unwrap()[0], &view, &options).unwrap_err();
+
         assert_eq!(error.to_string(), message, "{text}");
     }
 }
 
 #[test]
 fn a_statement_that_fails_leaves_the_others_alone() {
-    let (status, response) = server().request(
-        "SELECT max(flow) FROM pump; SELECT maximum(flow) FROM pump; SHOW MEASUREMENTS",
-        "",
-        "s",
-    );
+    let text = "SELECT max(flow) FROM pump; SELECT maximum(flow) FROM pump; SHOW MEASUREMENTS";
+
+    let (status, response) = pump_server().query_with_epoch(text, "s");
+
     assert_eq!(status, 200);
     assert_eq!(response["results"][0]["series"][0]["values"], serde_json::json!([[59, 59]]));
     assert!(response["results"][1]["error"].as_str().unwrap().contains("maximum()"));
@@ -142,7 +155,9 @@ fn a_statement_that_fails_leaves_the_others_alone() {
 
 #[test]
 fn results_beyond_the_limit_are_refused() {
-    let view = server().store.view(7, false);
+    let view = pump_server().snapshot();
+
+    // The limits also apply to what a statement holds on the way to a small result.
     let options = Options { most_rows: 50, ..Options::default() };
     for (text, fits) in [
         ("SELECT flow FROM pump", false),
@@ -156,6 +171,7 @@ fn results_beyond_the_limit_are_refused() {
     ] {
         assert_eq!(run(&parse(text).unwrap()[0], &view, &options).is_ok(), fits, "{text}");
     }
+
     let options = Options { most_bytes: 1000, ..Options::default() };
     for (text, fits) in [
         ("SELECT * FROM pump", false),

@@ -1,9 +1,11 @@
-//! No text makes the parser panic, and no statement the rest.
+//! Tests that no text makes the parser or the executor panic. Valid statements are mutated at
+//! random, and those that still parse are run on a small database in memory.
 
 use crate::mutate::Rng;
 use crate::support::{Database, Server};
 use tidewire_influxql::{Options, parse, run};
 
+/// The valid statements that are mutated.
 const SEEDS: [&str; 11] = [
     "SELECT max(v), mean(w) + 1 FROM m WHERE time > -9223372036854775807 AND time < 99 GROUP BY time(3ns, 1ns), a \
      fill(linear) ORDER BY time DESC LIMIT 5 OFFSET 2",
@@ -24,7 +26,8 @@ const SEEDS: [&str; 11] = [
     "SELECT derivative(mean(*), 10s), count(distinct(v)) FROM m GROUP BY *, /a|b/ fill(previous)",
 ];
 
-const WORDS: [&str; 36] = [
+/// The pieces of syntax that a mutation may insert.
+const INSERTIONS: [&str; 36] = [
     "SELECT ",
     " FROM ",
     " WHERE ",
@@ -63,9 +66,13 @@ const WORDS: [&str; 36] = [
     ";",
 ];
 
-/// Something to read for the statements above.
-fn data() -> Server {
-    let mut server = Server::new(5, true);
+/// A mutation makes fewer edits than this.
+const EDIT_LIMIT: usize = 5;
+
+/// A database with the measurements and fields that the statements read.
+fn filled_server() -> Server {
+    let rows_per_chunk = 5;
+    let mut server = Server::with_summaries(rows_per_chunk);
     let mut lines = String::new();
     for i in 0..40 {
         let time = 1_717_200_600 + i * 25;
@@ -80,34 +87,41 @@ fn data() -> Server {
 
 #[test]
 fn mutated_statements_are_read_or_refused() {
-    let (mut accepted, mut refused) = (0, 0);
-    let data = data().store.view(5, true);
+    let mut accepted = 0;
+    let mut refused = 0;
+    let data = filled_server().snapshot();
     let options = Options { most_rows: 5000, ..Options::default() };
-    for (s, seed) in SEEDS.iter().enumerate() {
+
+    for (index, seed) in SEEDS.iter().enumerate() {
         assert!(parse(seed).is_ok(), "{seed}: {}", parse(seed).unwrap_err());
         for round in 0..1500 {
-            let mut rng = Rng((s * 100_000 + round) as u64);
-            let text = rng.mutate(seed, 5, &WORDS);
+            let mut rng = Rng((index * 100_000 + round) as u64);
+            let text = rng.mutate(seed, EDIT_LIMIT, &INSERTIONS);
             match parse(&text) {
                 Ok(statements) => {
                     accepted += 1;
                     for statement in statements {
+                        // An error is fine here; only a panic is not.
                         let _ = run(&statement, &data, &options);
                     }
                 }
                 Err(error) => {
                     refused += 1;
+                    // The position of the error has to lie within the text.
                     let line = text.split('\n').nth(error.line - 1).unwrap_or_default();
                     assert!(error.column <= line.chars().count() + 1, "{text:?}\n{error}");
                 }
             }
         }
     }
+
+    // The mutations have produced enough of both.
     assert!(accepted > 500 && refused > 2000, "{accepted} {refused}");
 }
 
 #[test]
 fn deep_and_long_statements_are_refused_or_executed() {
+    // Nesting that could overflow the stack is refused.
     let deep = |open: &str, close: &str| {
         format!("SELECT {}v{} FROM m", open.repeat(100_000), close.repeat(100_000))
     };
@@ -116,8 +130,10 @@ fn deep_and_long_statements_are_refused_or_executed() {
     }
     let subqueries = format!("SELECT v FROM {}m", "(SELECT v FROM ".repeat(10_000));
     assert!(parse(&subqueries).is_err());
+
+    // A long chain of alternatives is not nesting.
     let many = "host = 'a' OR ".repeat(20_000);
     let statements = parse(&format!("SELECT v FROM m WHERE {many} host = 'b'")).unwrap();
-    let data = data().store.view(5, true);
+    let data = filled_server().snapshot();
     assert!(run(&statements[0], &data, &Options::default()).is_ok());
 }

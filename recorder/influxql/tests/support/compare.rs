@@ -1,15 +1,23 @@
-//! Compares results as far as InfluxQL specifies them.
+//! Compares JSON responses as far as InfluxQL specifies them.
+
+use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-/// Puts into an order what InfluxQL leaves open: rows of one instant, and series if time runs
-/// backwards.
+/// Floats may differ by this much, since the order of a summation is not specified.
+const RELATIVE_TOLERANCE: f64 = 1e-9;
+const ABSOLUTE_TOLERANCE: f64 = 1e-12;
+
+/// Sorts what InfluxQL leaves unordered: rows of one instant, and the series of a descending query.
+/// With `untimed`, the times of the rows are erased, so that they are not compared.
 pub fn tidy(response: &mut Json, query: &str, untimed: bool) {
     let query = query.to_ascii_lowercase();
-    let backwards = query.contains("order by time desc") || query.contains("order by desc");
+    let is_descending = query.contains("order by time desc") || query.contains("order by desc");
     for result in response["results"].as_array_mut().into_iter().flatten() {
-        let Some(all) = result.get_mut("series").and_then(Json::as_array_mut) else { continue };
-        for series in all.iter_mut().filter(|series| series["columns"][0] == "time") {
+        let Some(all_series) = result.get_mut("series").and_then(Json::as_array_mut) else {
+            continue;
+        };
+        for series in all_series.iter_mut().filter(|series| series["columns"][0] == "time") {
             let Some(rows) = series["values"].as_array_mut() else { continue };
             for rows in rows.chunk_by_mut(|a, b| a[0] == b[0]) {
                 rows.sort_by_cached_key(Json::to_string);
@@ -18,42 +26,60 @@ pub fn tidy(response: &mut Json, query: &str, untimed: bool) {
                 rows.iter_mut().for_each(|row| row[0] = Json::Null);
             }
         }
-        if backwards {
-            all.sort_by_cached_key(|series| {
+        if is_descending {
+            all_series.sort_by_cached_key(|series| {
                 (series["name"].to_string(), series["tags"].to_string())
             });
         }
     }
 }
 
-/// The first difference, if there is one. Of errors only that there is one counts.
-pub fn difference(expected: &Json, got: &Json, at: &str) -> Option<String> {
-    let same = match (expected, got) {
-        (Json::Object(a), Json::Object(b)) => {
-            let mut keys: Vec<&String> = a.keys().chain(b.keys()).collect();
-            keys.sort();
-            keys.dedup();
-            return keys.into_iter().find_map(|key| match (a.get(key), b.get(key)) {
+/// Describes the first difference, if there is one. `path` locates the two values in the response.
+/// The wording of errors is not compared.
+pub fn difference(expected: &Json, got: &Json, path: &str) -> Option<String> {
+    match (expected, got) {
+        (Json::Object(expected), Json::Object(got)) => {
+            let keys: BTreeSet<&String> = expected.keys().chain(got.keys()).collect();
+            keys.into_iter().find_map(|key| match (expected.get(key), got.get(key)) {
                 (Some(_), Some(_)) if key == "error" => None,
-                (Some(a), Some(b)) => difference(a, b, &format!("{at}.{key}")),
-                (a, b) => Some(format!("{at}.{key}: expected {}, got {}", short(a), short(b))),
-            });
+                (expected, got) => member_difference(expected, got, &format!("{path}.{key}")),
+            })
         }
-        (Json::Array(a), Json::Array(b)) => {
-            return (0..a.len().max(b.len())).find_map(|i| match (a.get(i), b.get(i)) {
-                (Some(a), Some(b)) => difference(a, b, &format!("{at}[{i}]")),
-                (a, b) => Some(format!("{at}[{i}]: expected {}, got {}", short(a), short(b))),
-            });
+        (Json::Array(expected), Json::Array(got)) => {
+            let len = expected.len().max(got.len());
+            (0..len).find_map(|i| {
+                member_difference(expected.get(i), got.get(i), &format!("{path}[{i}]"))
+            })
         }
-        (Json::Number(a), Json::Number(b)) if a.is_f64() || b.is_f64() => {
-            let (a, b) = (a.as_f64().unwrap(), b.as_f64().unwrap());
-            (a - b).abs() <= 1e-9 * a.abs().max(b.abs()) || (a - b).abs() <= 1e-12
-        }
-        (a, b) => a == b,
-    };
-    (!same).then(|| format!("{at}: expected {}, got {}", short(Some(expected)), short(Some(got))))
+        _ if scalars_match(expected, got) => None,
+        _ => Some(mismatch(Some(expected), Some(got), path)),
+    }
 }
 
-fn short(json: Option<&Json>) -> String {
+/// Compares a member or an element that one side may lack.
+fn member_difference(expected: Option<&Json>, got: Option<&Json>, path: &str) -> Option<String> {
+    match (expected, got) {
+        (Some(expected), Some(got)) => difference(expected, got, path),
+        _ => Some(mismatch(expected, got, path)),
+    }
+}
+
+fn scalars_match(expected: &Json, got: &Json) -> bool {
+    match (expected, got) {
+        (Json::Number(a), Json::Number(b)) if a.is_f64() || b.is_f64() => {
+            let a = a.as_f64().unwrap();
+            let b = b.as_f64().unwrap();
+            let distance = (a - b).abs();
+            distance <= RELATIVE_TOLERANCE * a.abs().max(b.abs()) || distance <= ABSOLUTE_TOLERANCE
+        }
+        _ => expected == got,
+    }
+}
+
+fn mismatch(expected: Option<&Json>, got: Option<&Json>, path: &str) -> String {
+    format!("{path}: expected {}, got {}", abbreviated(expected), abbreviated(got))
+}
+
+fn abbreviated(json: Option<&Json>) -> String {
     json.map_or("nothing".into(), |json| json.to_string().chars().take(300).collect())
 }

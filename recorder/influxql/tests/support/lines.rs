@@ -1,4 +1,4 @@
-//! Line protocol, as much of it as the tests need.
+//! A small parser of line protocol (`measurement,tag=a field=1 time`), which fills test databases.
 
 use tidewire_influxql::Value;
 
@@ -11,7 +11,14 @@ pub struct Line {
     pub time: Option<i64>,
 }
 
-/// The points of a text; wrong lines are left out.
+/// Whether double quotes protect a delimiter. They do so only among the fields.
+#[derive(Clone, Copy, PartialEq)]
+enum Quotes {
+    Protect,
+    Ignored,
+}
+
+/// Parses a text whose timestamps count `unit` nanoseconds each. Invalid lines are left out.
 pub fn read(text: &str, unit: i64) -> Vec<Line> {
     text.lines().filter_map(|line| read_line(line, unit)).collect()
 }
@@ -21,13 +28,15 @@ fn read_line(line: &str, unit: i64) -> Option<Line> {
     if line.is_empty() || line.starts_with('#') {
         return None;
     }
-    let (key, rest) = cut(line, ' ', false)?;
-    let (fields, time) = cut(rest.trim_start(), ' ', true).unwrap_or((rest.trim_start(), ""));
-    let mut parts = split(key, ',', false);
+    let (key, rest) = split_once(line, ' ', Quotes::Ignored)?;
+    let rest = rest.trim_start();
+    let (fields, time) = split_once(rest, ' ', Quotes::Protect).unwrap_or((rest, ""));
+
+    let mut parts = split(key, ',', Quotes::Ignored);
     let measurement = unescape(parts.remove(0));
     let mut tags = Vec::new();
     for part in parts {
-        let (name, value) = cut(part, '=', false)?;
+        let (name, value) = split_once(part, '=', Quotes::Ignored)?;
         let name = unescape(name);
         if value.is_empty() || tags.iter().any(|(known, _)| *known == name) {
             return None;
@@ -35,11 +44,13 @@ fn read_line(line: &str, unit: i64) -> Option<Line> {
         tags.push((name, unescape(value)));
     }
     tags.sort();
+
     let mut values = Vec::new();
-    for field in split(fields, ',', true) {
-        let (name, text) = cut(field, '=', false)?;
-        values.push((unescape(name), value(text)?));
+    for field in split(fields, ',', Quotes::Protect) {
+        let (name, text) = split_once(field, '=', Quotes::Ignored)?;
+        values.push((unescape(name), parse_value(text)?));
     }
+
     let time = match time.trim() {
         "" => None,
         time => Some(time.parse::<i64>().ok()?.checked_mul(unit)?),
@@ -47,7 +58,7 @@ fn read_line(line: &str, unit: i64) -> Option<Line> {
     Some(Line { measurement, tags, fields: values, time })
 }
 
-fn value(text: &str) -> Option<Value> {
+fn parse_value(text: &str) -> Option<Value> {
     match text {
         "t" | "T" | "true" | "True" | "TRUE" => return Some(Value::Boolean(true)),
         "f" | "F" | "false" | "False" | "FALSE" => return Some(Value::Boolean(false)),
@@ -57,34 +68,39 @@ fn value(text: &str) -> Option<Value> {
         let text = text.strip_suffix('"')?;
         return Some(Value::from(text.replace("\\\"", "\"").replace("\\\\", "\\").as_str()));
     }
-    if let Some(whole) = text.strip_suffix('i') {
-        return whole.parse().ok().map(Value::Integer);
+    if let Some(digits) = text.strip_suffix('i') {
+        return digits.parse().ok().map(Value::Integer);
     }
-    if let Some(whole) = text.strip_suffix('u') {
-        return whole.parse().ok().map(Value::Unsigned);
+    if let Some(digits) = text.strip_suffix('u') {
+        return digits.parse().ok().map(Value::Unsigned);
     }
-    let is_number = |c: char| c.is_ascii_digit() || "+-.eE".contains(c);
-    text.parse().ok().filter(|_| text.chars().all(is_number)).map(Value::Float)
+
+    // Rust would also parse `inf` and `NaN`, which line protocol does not have.
+    if !text.chars().all(|c| c.is_ascii_digit() || "+-.eE".contains(c)) {
+        return None;
+    }
+    text.parse().ok().map(Value::Float)
 }
 
-/// What is before and after the first delimiter that is neither escaped nor quoted.
-fn cut(text: &str, mark: char, quotes: bool) -> Option<(&str, &str)> {
-    let (mut escaped, mut quoted) = (false, false);
-    for (at, c) in text.char_indices() {
+/// Splits a text at the first delimiter that is neither escaped nor protected by quotes.
+fn split_once(text: &str, delimiter: char, quotes: Quotes) -> Option<(&str, &str)> {
+    let mut escaped = false;
+    let mut quoted = false;
+    for (offset, c) in text.char_indices() {
         match c {
             _ if escaped => escaped = false,
             '\\' => escaped = true,
-            '"' if quotes => quoted = !quoted,
-            c if c == mark && !quoted => return Some((&text[..at], &text[at + 1..])),
+            '"' if quotes == Quotes::Protect => quoted = !quoted,
+            c if c == delimiter && !quoted => return Some((&text[..offset], &text[offset + 1..])),
             _ => {}
         }
     }
     None
 }
 
-fn split(mut text: &str, mark: char, quotes: bool) -> Vec<&str> {
+fn split(mut text: &str, delimiter: char, quotes: Quotes) -> Vec<&str> {
     let mut parts = Vec::new();
-    while let Some((part, rest)) = cut(text, mark, quotes) {
+    while let Some((part, rest)) = split_once(text, delimiter, quotes) {
         parts.push(part);
         text = rest;
     }

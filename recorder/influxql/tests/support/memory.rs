@@ -1,4 +1,7 @@
-//! A database in memory.
+//! A database in memory, on which tests run InfluxQL without a real store.
+//!
+//! A [`Store`] keeps points in maps. Its [`View`] is a copy in columns, which implements the
+//! executor's [`Source`], with one [`Memory`] table for each measurement.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -11,16 +14,20 @@ use tidewire_influxql::{
 use super::lines::Line;
 
 type Tags = Vec<(String, String)>;
+
+/// The fields of one series, by time.
 type Points = BTreeMap<i64, BTreeMap<String, Value>>;
 
 /// Points by policy and measurement, then by series.
 #[derive(Clone, Default)]
 pub struct Store {
+    /// The retention policies besides `autogen`.
     pub policies: Vec<String>,
     points: BTreeMap<(String, String), BTreeMap<Tags, Points>>,
 }
 
 impl Store {
+    /// Adds points. Those without a time get `now`.
     pub fn write(&mut self, policy: &str, lines: Vec<Line>, now: i64) {
         for line in lines {
             let key = (policy.to_owned(), line.measurement);
@@ -47,26 +54,27 @@ impl Store {
         times: &RangeInclusive<i64>,
     ) {
         let key = (policy.to_owned(), measurement.to_owned());
-        let Some(all) = self.points.get_mut(&key) else { return };
-        for (number, points) in all.values_mut().enumerate() {
+        let Some(all_series) = self.points.get_mut(&key) else { return };
+        for (number, points) in all_series.values_mut().enumerate() {
             if series.contains(&number) {
                 points.retain(|time, _| !times.contains(time));
             }
         }
-        all.retain(|_, points| !points.is_empty());
+        all_series.retain(|_, points| !points.is_empty());
         self.points.retain(|_, series| !series.is_empty());
     }
 
-    /// The points in columns. `chunk` is the number of rows per chunk; with `summaries` the tables offer summaries.
-    pub fn view(&self, chunk: usize, summaries: bool) -> View {
+    /// Copies the points into tables that scan `rows_per_chunk` rows at a time.
+    pub fn view(&self, rows_per_chunk: usize, summaries: bool) -> View {
         let tables = self
             .points
             .iter()
-            .map(|(key, series)| (key.clone(), Memory::new(series, chunk, summaries)));
+            .map(|(key, series)| (key.clone(), Memory::new(series, rows_per_chunk, summaries)));
         View { policies: self.policies.clone(), tables: tables.collect() }
     }
 }
 
+/// A snapshot of a [`Store`], with its tables by policy and measurement.
 pub struct View {
     policies: Vec<String>,
     tables: BTreeMap<(String, String), Memory>,
@@ -84,7 +92,7 @@ impl Source for View {
 
     fn measurements(&self, policy: Option<&str>) -> Result<Vec<String>, SourceError> {
         let policy = policy.unwrap_or("autogen");
-        let names = self.tables.keys().filter(|(of, _)| of == policy);
+        let names = self.tables.keys().filter(|(table_policy, _)| table_policy == policy);
         Ok(names.map(|(_, name)| name.clone()).collect())
     }
 
@@ -98,45 +106,62 @@ impl Source for View {
     }
 }
 
+/// One measurement in columns.
 pub struct Memory {
     tags: Vec<String>,
     fields: Vec<Field>,
-    series: Vec<Rows>,
-    chunk: usize,
+    series: Vec<SeriesRows>,
+    rows_per_chunk: usize,
+    /// Whether the table offers the optional shortcuts `summary` and `series_with`.
     summaries: bool,
 }
 
-struct Rows {
+/// One series. Its tags and columns are in the order of the table's tags and fields.
+struct SeriesRows {
     tags: Vec<String>,
     times: Vec<i64>,
     columns: Vec<Vec<Value>>,
 }
 
+impl SeriesRows {
+    /// A missing tag becomes an empty string, and a missing value a null.
+    fn new(own_tags: &Tags, points: &Points, tags: &[String], fields: &[Field]) -> Self {
+        let tag_value = |tag: &String| {
+            let found = own_tags.iter().find(|(name, _)| name == tag);
+            found.map(|(_, value)| value.clone()).unwrap_or_default()
+        };
+        let column = |field: &Field| {
+            points
+                .values()
+                .map(|row| row.get(&field.name).cloned().unwrap_or(Value::Null))
+                .collect()
+        };
+        Self {
+            tags: tags.iter().map(tag_value).collect(),
+            times: points.keys().copied().collect(),
+            columns: fields.iter().map(column).collect(),
+        }
+    }
+}
+
 impl Memory {
-    fn new(all: &BTreeMap<Tags, Points>, chunk: usize, summaries: bool) -> Self {
-        let mut tags: Vec<String> = all.keys().flatten().map(|(name, _)| name.clone()).collect();
+    fn new(all_series: &BTreeMap<Tags, Points>, rows_per_chunk: usize, summaries: bool) -> Self {
+        let mut tags: Vec<String> =
+            all_series.keys().flatten().map(|(name, _)| name.clone()).collect();
         tags.sort();
         tags.dedup();
+
         let mut fields = BTreeMap::new();
-        for (name, value) in all.values().flat_map(BTreeMap::values).flatten() {
+        for (name, value) in all_series.values().flat_map(BTreeMap::values).flatten() {
             fields.entry(name.clone()).or_insert_with(|| kind(value));
         }
         let fields: Vec<Field> =
             fields.into_iter().map(|(name, kind)| Field { name, kind }).collect();
-        let series = all.iter().map(|(own, points)| Rows {
-            tags: tags
-                .iter()
-                .map(|tag| own.iter().find(|(name, _)| name == tag).map(|(_, v)| v.clone()))
-                .map(Option::unwrap_or_default)
-                .collect(),
-            times: points.keys().copied().collect(),
-            columns: fields
-                .iter()
-                .map(|field| points.values().map(|row| row.get(&field.name)))
-                .map(|column| column.map(|value| value.cloned().unwrap_or(Value::Null)).collect())
-                .collect(),
-        });
-        Self { series: series.collect(), tags, fields, chunk, summaries }
+
+        let series = all_series
+            .iter()
+            .map(|(own_tags, points)| SeriesRows::new(own_tags, points, &tags, &fields));
+        Self { series: series.collect(), tags, fields, rows_per_chunk, summaries }
     }
 }
 
@@ -158,31 +183,34 @@ impl Table for &Memory {
     }
 
     fn series_with(&self, tag: usize, value: &str) -> Option<Vec<usize>> {
-        let all = 0..self.series.len();
-        self.summaries.then(|| all.filter(|series| self.tag(*series, tag) == value).collect())
+        let all_series = 0..self.series.len();
+        self.summaries
+            .then(|| all_series.filter(|series| self.tag(*series, tag) == value).collect())
     }
 
     fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError> {
         for number in scan.series {
             let rows = &self.series[*number];
-            let has = |row: &usize| {
+            let has_value = |row: &usize| {
                 scan.fields.iter().any(|field| rows.columns[*field][*row] != Value::Null)
             };
-            let expected: Vec<usize> = (0..rows.times.len())
-                .filter(|row| scan.times.contains(&rows.times[*row]) && has(row))
+            let selected: Vec<usize> = (0..rows.times.len())
+                .filter(|row| scan.times.contains(&rows.times[*row]) && has_value(row))
                 .collect();
-            let mut chunks: Vec<&[usize]> = expected.chunks(self.chunk).collect();
+            let mut chunks: Vec<&[usize]> = selected.chunks(self.rows_per_chunk).collect();
             if scan.newest_first {
                 chunks.reverse();
             }
-            let mut given = 0;
+
+            let mut delivered = 0;
             for chunk in chunks {
-                if scan.enough.is_some_and(|enough| given >= enough)
-                    || hand_over(rows, self, scan, *number, chunk, take).is_break()
-                {
+                if scan.enough.is_some_and(|enough| delivered >= enough) {
                     break;
                 }
-                given += chunk.len();
+                if self.deliver_chunk(scan, *number, chunk, take).is_break() {
+                    break;
+                }
+                delivered += chunk.len();
             }
         }
         Ok(())
@@ -196,107 +224,137 @@ impl Table for &Memory {
     ) -> Result<(), SourceError> {
         self.scan(scan, &mut |series, chunk| {
             let times = chunk.times[0]..=chunk.times[chunk.times.len() - 1];
-            let known = |field: &usize| self.known(series, *field, &times);
-            let known: Vec<Summary> = scan.fields.iter().map(known).collect();
-            match together(&times) && take(series, Piece::Summaries(&known)).is_continue() {
-                true => ControlFlow::Continue(()),
-                false => take(series, Piece::Rows(chunk)),
+            let summaries: Vec<Summary> =
+                scan.fields.iter().map(|field| self.summarize(series, *field, &times)).collect();
+
+            // The executor may decline the summaries, and then gets the rows.
+            if together(&times) && take(series, Piece::Summaries(&summaries)).is_continue() {
+                return ControlFlow::Continue(());
             }
+            take(series, Piece::Rows(chunk))
         })
     }
 
     fn summary(&self, series: usize, field: usize, times: &RangeInclusive<i64>) -> Option<Summary> {
-        self.summaries.then(|| self.known(series, field, times))
+        self.summaries.then(|| self.summarize(series, field, times))
     }
 }
 
 impl Memory {
-    fn known(&self, series: usize, field: usize, times: &RangeInclusive<i64>) -> Summary {
+    fn summarize(&self, series: usize, field: usize, times: &RangeInclusive<i64>) -> Summary {
         let rows = &self.series[series];
         let rows = rows.times.iter().zip(&rows.columns[field]);
         let rows = rows.filter(|(time, value)| times.contains(*time) && **value != Value::Null);
         let rows: Vec<(i64, Value)> = rows.map(|(time, value)| (*time, value.clone())).collect();
-        let key = |value: &Value| match value {
-            Value::Boolean(value) => f64::from(*value),
-            value => value.as_f64().unwrap_or(0.0),
-        };
+
         let sum = match self.fields[field].kind {
-            FieldType::Float => Value::Float(rows.iter().map(|(_, value)| key(value)).sum()),
-            FieldType::Integer => Value::Integer(rows.iter().map(|(_, v)| key(v) as i64).sum()),
+            FieldType::Float => Value::Float(rows.iter().map(|(_, value)| as_number(value)).sum()),
+            FieldType::Integer => {
+                Value::Integer(rows.iter().map(|(_, value)| as_number(value) as i64).sum())
+            }
             _ => Value::Null,
         };
+
         let none = (0, Value::Null);
-        let best = |sign: f64| {
-            let better = |a: (i64, Value), b: &(i64, Value)| {
-                if key(&b.1) * sign > key(&a.1) * sign { b.clone() } else { a }
-            };
-            rows.iter().skip(1).fold(rows.first().unwrap_or(&none).clone(), better)
-        };
+        // Among equal values, the earliest is the minimum or the maximum.
+        let mut min = rows.first().unwrap_or(&none);
+        let mut max = min;
+        for row in &rows {
+            if as_number(&row.1) < as_number(&min.1) {
+                min = row;
+            }
+            if as_number(&row.1) > as_number(&max.1) {
+                max = row;
+            }
+        }
+
         Summary {
             count: rows.len() as u64,
             sum,
-            min: best(-1.0),
-            max: best(1.0),
+            min: min.clone(),
+            max: max.clone(),
             first: rows.first().unwrap_or(&none).clone(),
             last: rows.last().unwrap_or(&none).clone(),
             sketch: None,
         }
     }
+    /// Hands the chosen rows of a series to the executor, as one chunk.
+    fn deliver_chunk(
+        &self,
+        scan: &Scan<'_>,
+        series: usize,
+        chosen: &[usize],
+        take: &mut Take<'_>,
+    ) -> ControlFlow<()> {
+        let rows = &self.series[series];
+        let times: Vec<i64> = chosen.iter().map(|row| rows.times[*row]).collect();
+        let buffers: Vec<_> = scan
+            .fields
+            .iter()
+            .map(|field| ColumnBuffer::new(&rows.columns[*field], chosen))
+            .collect();
+        let kinds = scan.fields.iter().map(|field| self.fields[*field].kind);
+        let columns: Vec<_> =
+            buffers.iter().zip(kinds).map(|(buffer, kind)| buffer.column(kind)).collect();
+        take(series, &Chunk { times: &times, columns: &columns })
+    }
 }
 
-fn hand_over(
-    rows: &Rows,
-    table: &Memory,
-    scan: &Scan<'_>,
-    series: usize,
-    chosen: &[usize],
-    take: &mut Take<'_>,
-) -> ControlFlow<()> {
-    macro_rules! cells {
-        ($column:expr, $pattern:pat => $value:expr, $none:expr) => {
-            chosen
-                .iter()
-                .map(|row| match &$column[*row] {
-                    $pattern => $value,
-                    _ => $none,
-                })
-                .collect::<Vec<_>>()
-        };
+fn as_number(value: &Value) -> f64 {
+    match value {
+        Value::Boolean(value) => f64::from(*value),
+        value => value.as_f64().unwrap_or(0.0),
     }
-    let times: Vec<i64> = chosen.iter().map(|row| rows.times[*row]).collect();
-    let columns =
-        scan.fields.iter().map(|field| (&rows.columns[*field], table.fields[*field].kind));
-    let columns: Vec<_> = columns.collect();
-    let valid: Vec<Vec<bool>> = columns
-        .iter()
-        .map(|(column, _)| chosen.iter().map(|row| column[*row] != Value::Null).collect())
-        .collect();
-    // All but one of these is empty for each column. What is not valid may be anything.
-    let floats: Vec<Vec<f64>> =
-        columns.iter().map(|(c, _)| cells!(c, Value::Float(v) => *v, f64::NAN)).collect();
-    let integers: Vec<Vec<i64>> =
-        columns.iter().map(|(c, _)| cells!(c, Value::Integer(v) => *v, -77)).collect();
-    let unsigned: Vec<Vec<u64>> =
-        columns.iter().map(|(c, _)| cells!(c, Value::Unsigned(v) => *v, 77)).collect();
-    let booleans: Vec<Vec<bool>> =
-        columns.iter().map(|(c, _)| cells!(c, Value::Boolean(v) => *v, true)).collect();
-    let texts: Vec<Vec<&str>> =
-        columns.iter().map(|(c, _)| cells!(c, Value::Text(v) => &**v, "none")).collect();
-    let columns: Vec<Column<'_>> = (0..columns.len())
-        .map(|i| {
-            let cells = match columns[i].1 {
-                _ if valid[i].iter().all(|valid| !valid) => Cells::Nothing,
-                FieldType::Float => Cells::Float(&floats[i]),
-                FieldType::Integer => Cells::Integer(&integers[i]),
-                FieldType::Unsigned => Cells::Unsigned(&unsigned[i]),
-                FieldType::Boolean => Cells::Boolean(&booleans[i]),
-                FieldType::String => Cells::String(&texts[i]),
-            };
-            let all = valid[i].iter().all(|valid| *valid);
-            Column { cells, valid: (!all).then_some(&valid[i]) }
-        })
-        .collect();
-    take(series, &Chunk { times: &times, columns: &columns })
+}
+
+/// Owns the cells that a [`Column`] borrows. Only the vector of the field's type is used.
+struct ColumnBuffer<'a> {
+    valid: Vec<bool>,
+    floats: Vec<f64>,
+    integers: Vec<i64>,
+    unsigned: Vec<u64>,
+    booleans: Vec<bool>,
+    texts: Vec<&'a str>,
+}
+
+impl<'a> ColumnBuffer<'a> {
+    fn new(values: &'a [Value], chosen: &[usize]) -> Self {
+        // Cells without a value hold junk, which shows in a result if the executor reads them.
+        let len = chosen.len();
+        let mut buffer = Self {
+            valid: chosen.iter().map(|row| values[*row] != Value::Null).collect(),
+            floats: vec![f64::NAN; len],
+            integers: vec![-77; len],
+            unsigned: vec![77; len],
+            booleans: vec![true; len],
+            texts: vec!["none"; len],
+        };
+        for (index, row) in chosen.iter().enumerate() {
+            match &values[*row] {
+                Value::Float(value) => buffer.floats[index] = *value,
+                Value::Integer(value) => buffer.integers[index] = *value,
+                Value::Unsigned(value) => buffer.unsigned[index] = *value,
+                Value::Boolean(value) => buffer.booleans[index] = *value,
+                Value::Text(value) => buffer.texts[index] = value,
+                _ => {}
+            }
+        }
+        buffer
+    }
+
+    fn column(&self, kind: FieldType) -> Column<'_> {
+        let has_values = self.valid.contains(&true);
+        let has_gaps = self.valid.contains(&false);
+        let cells = match kind {
+            _ if !has_values => Cells::Nothing,
+            FieldType::Float => Cells::Float(&self.floats),
+            FieldType::Integer => Cells::Integer(&self.integers),
+            FieldType::Unsigned => Cells::Unsigned(&self.unsigned),
+            FieldType::Boolean => Cells::Boolean(&self.booleans),
+            FieldType::String => Cells::String(&self.texts),
+        };
+        Column { cells, valid: has_gaps.then_some(&self.valid) }
+    }
 }
 
 pub fn kind(value: &Value) -> FieldType {

@@ -1,4 +1,5 @@
-//! Recorded queries, run on any database.
+//! The [`Database`] trait, on which recorded queries run, and [`Server`], which implements it in
+//! memory. The tests of the query and server crates include this module too.
 
 #![allow(dead_code)]
 
@@ -12,26 +13,25 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value as Json, json};
 use tidewire_influxql::result::{QueryResult, json};
-use tidewire_influxql::{
-    Options, Parameters, QueryError, Statement, affected, parse_with, run as response,
-};
+use tidewire_influxql::{Options, Parameters, QueryError, Statement, affected, parse_with, run};
 
 use lines::Line;
 use memory::{Store, View};
 
 /// One database, and what a server does around it.
 pub trait Database {
-    /// What statements call it.
+    /// The name by which statements refer to the database.
     fn name(&self) -> &str {
         "conformance"
     }
 
-    /// Takes points in. Those without a time are of now.
+    /// Stores points. Those without a time get the present.
     fn take(&mut self, policy: &str, lines: Vec<Line>);
 
     /// Executes a statement.
     fn run(&mut self, statement: &Statement, options: &Options) -> Result<QueryResult, QueryError>;
 
+    /// Stores line protocol, as `/write` does with this `precision`.
     fn write(&mut self, policy: &str, text: &str, precision: &str) {
         let unit = match precision {
             "u" => 1_000,
@@ -44,7 +44,12 @@ pub trait Database {
         self.take(policy, lines::read(text, unit));
     }
 
-    /// Status and JSON, as a server would respond.
+    /// Sends a query without parameters. `epoch` is the unit of the times in the response.
+    fn query_with_epoch(&mut self, text: &str, epoch: &str) -> (u64, Json) {
+        self.request(text, "", epoch)
+    }
+
+    /// Returns the status and the body that `/query` would. `parameters` is JSON, or empty.
     fn request(&mut self, text: &str, parameters: &str, epoch: &str) -> (u64, Json) {
         let parsed = match parameters {
             "" => parse_with(text, &Parameters::default()),
@@ -54,6 +59,7 @@ pub trait Database {
             Ok(statements) => statements,
             Err(error) => return (400, json!({"error": error.to_string()})),
         };
+
         let options = Options::default();
         let answers: Vec<_> =
             statements.iter().map(|statement| self.run(statement, &options)).collect();
@@ -70,10 +76,11 @@ pub fn now() -> i64 {
 #[derive(Clone, Default)]
 pub struct Server {
     pub store: Store,
-    /// How many rows a chunk has, and whether tables know summaries.
+    /// How many rows a scan delivers at a time.
     pub chunk: usize,
+    /// Whether tables offer summaries in place of rows.
     pub summaries: bool,
-    /// What the store has shown since it was last changed.
+    /// The cached view, which every change discards.
     view: Option<Rc<View>>,
 }
 
@@ -82,6 +89,21 @@ impl Server {
         Self { chunk, summaries, ..Self::default() }
     }
 
+    /// A server without summaries, whose chunks are so short that most series have several.
+    pub fn with_small_chunks() -> Self {
+        Self { chunk: 7, ..Self::default() }
+    }
+
+    pub fn with_summaries(rows_per_chunk: usize) -> Self {
+        Self::new(rows_per_chunk, true)
+    }
+
+    /// The current points, as a source on which statements can run.
+    pub fn snapshot(&self) -> View {
+        self.store.view(self.chunk, self.summaries)
+    }
+
+    /// Executes a statement that changes the database.
     fn change(
         &mut self,
         statement: &Statement,
@@ -93,8 +115,12 @@ impl Server {
             Statement::CreateDatabase { .. } | Statement::DropDatabase(_) => {}
             _ => {
                 for found in affected(statement, view, options)? {
-                    let (policy, name) = (&found.policy, &found.measurement);
-                    self.store.delete(policy, name, &found.series, &found.times);
+                    self.store.delete(
+                        &found.policy,
+                        &found.measurement,
+                        &found.series,
+                        &found.times,
+                    );
                 }
             }
         }
@@ -109,12 +135,11 @@ impl Database for Server {
     }
 
     fn run(&mut self, statement: &Statement, options: &Options) -> Result<QueryResult, QueryError> {
-        let new = || Rc::new(self.store.view(self.chunk, self.summaries));
-        let view = self.view.take().unwrap_or_else(new);
+        let view = self.view.take().unwrap_or_else(|| Rc::new(self.snapshot()));
         if statement.is_change() {
             return self.change(statement, &view, options);
         }
-        let response = response(statement, &*view, options);
+        let response = run(statement, &*view, options);
         self.view = Some(view);
         response
     }
