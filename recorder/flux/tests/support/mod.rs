@@ -1,4 +1,6 @@
-//! A plant with some machines, in memory, and queries on it.
+//! The fixture of the Flux tests: the bucket `plant`, in memory.
+//!
+//! Flux reads its data through InfluxQL statements, so this reuses the store of the InfluxQL tests.
 
 #![allow(dead_code)]
 
@@ -14,6 +16,9 @@ use tidewire_influxql::{QueryError, run};
 
 /// What `now()` is: 2024-01-01T00:10:00Z
 pub const NOW: i64 = 1_704_067_800_000_000_000;
+
+const SECOND: i64 = 1_000_000_000;
+const START_OF_2024: i64 = 1_704_067_200 * SECOND;
 
 /// The timestamps are seconds since 2024-01-01T00:00:00Z.
 const POINTS: &str = "\
@@ -34,19 +39,22 @@ impl Plant {
         Self::of(POINTS)
     }
 
+    /// A bucket with these lines, whose timestamps are seconds since 2024.
     pub fn of(points: &str) -> Self {
         let mut store = memory::Store::default();
-        let second = 1_000_000_000;
-        let mut points = lines::read(points, second);
+        let mut points = lines::read(points, SECOND);
         for point in &mut points {
-            point.time = point.time.map(|time| time + 1_704_067_200 * second);
+            point.time = point.time.map(|time| time + START_OF_2024);
         }
         store.write("autogen", points, NOW);
         Self(store)
     }
 
+    /// Returns the response as a server would send it.
     pub fn execute(&self, request: &Request, options: &Options) -> Result<String, FluxError> {
-        let view = self.0.view(2, true);
+        let rows_per_chunk = 2;
+        let offers_summaries = true;
+        let view = self.0.view(rows_per_chunk, offers_summaries);
         let mut run_query =
             |statement: &Statement, database: &str| -> Result<QueryResult, QueryError> {
                 match statement {
@@ -58,6 +66,7 @@ impl Plant {
                     _ => run(statement, &view, options),
                 }
             };
+
         let mut out = Vec::new();
         execute(request, options, &mut run_query, &mut out)?;
         Ok(String::from_utf8(out).unwrap())
@@ -73,17 +82,19 @@ impl Plant {
         self.execute(&request, &options()).unwrap_or_else(|error| panic!("{text}: {error}"))
     }
 
-    /// The result of a query on the plant, without the first columns and with short times. The text continues after
-    /// `from(bucket: "plant") |> range(…)`.
-    pub fn query(&self, text: &str) -> String {
+    /// Applies the steps in `text` to the first four minutes of the bucket, as [`Self::query`]
+    /// does.
+    pub fn pipe(&self, text: &str) -> String {
         let from =
-            "from(bucket: \"plant\") |> range(start: 2024-01-01, stop: 2024-01-01T00:04:00Z)";
-        self.short(&format!("{from} {text}"))
+            r#"from(bucket: "plant") |> range(start: 2024-01-01, stop: 2024-01-01T00:04:00Z)"#;
+        self.query(&format!("{from} {text}"))
     }
 
-    pub fn short(&self, text: &str) -> String {
+    /// Runs a query. Shortens its CSV by the date 2024-01-01 and by the default name of the result.
+    pub fn query(&self, text: &str) -> String {
         let result = self.execute(&Request::new(text), &options());
         let result = result.unwrap_or_else(|error| panic!("{text}: {error}"));
+
         let result =
             result.replace("2024-01-01T", "").replace(",_result", "").replace("\r\n", "\n");
         let lines = result.lines().map(|line| line.strip_prefix(",result,").unwrap_or(line));
@@ -91,6 +102,7 @@ impl Plant {
         lines.join("\n").trim_end().to_owned()
     }
 
+    /// Returns the message of a query that has to fail.
     pub fn error(&self, text: &str) -> String {
         match self.execute(&Request::new(text), &options()) {
             Ok(result) => panic!("{text}: {result}"),
