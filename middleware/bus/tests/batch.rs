@@ -1,18 +1,16 @@
-//! Samples that share datagrams.
+//! `WriteBatch` packs the samples of several writes into shared datagrams. Only Cyclone DDS does
+//! that, so each test has two participants on that backend.
 #![cfg(feature = "cyclone")]
 
-use crate::common::*;
-use tidewire_bus::{Backend, Participant, WriteBatch, testing};
+use tidewire_bus::WriteBatch;
 
-fn cyclone_pair() -> (Participant, Participant) {
-    let domain = testing::free_domain();
-    let builder = || Participant::builder().domain(domain).transports(DDS).dds(Backend::Cyclone);
-    (builder().build().unwrap(), builder().build().unwrap())
-}
+use crate::common::*;
 
 /// The UDP datagrams that this network namespace has sent.
 fn datagrams_sent() -> u64 {
     let counters = std::fs::read_to_string("/proc/net/snmp").unwrap();
+
+    // One line names the columns, and the next has their values.
     let mut udp = counters.lines().filter(|line| line.starts_with("Udp:"));
     let column = udp.next().unwrap().split(' ').position(|name| name == "OutDatagrams").unwrap();
     udp.next().unwrap().split(' ').nth(column).unwrap().parse().unwrap()
@@ -21,22 +19,29 @@ fn datagrams_sent() -> u64 {
 #[test]
 fn the_samples_of_two_writers_share_datagrams_in_their_order() {
     const COUNT: u32 = 4_000;
-    let (a, b) = cyclone_pair();
-    let ends = ["even", "odd"].map(|topic| connect(&a, &b, &raw(topic, false)));
-    for (reader, writer) in &ends {
-        writer.write(&payload(&[0]), 1, None).unwrap();
+    let (publisher, subscriber) = cyclone_pair();
+    let endpoints =
+        ["even", "odd"].map(|topic| connect(&publisher, &subscriber, &unkeyed_topic(topic)));
+
+    // A first sample on each topic completes the connection before datagrams are counted.
+    for (reader, writer) in &endpoints {
+        writer.write_words_at(&[0], 1);
         reader.recv_timeout(TIMEOUT).unwrap().unwrap();
     }
+
     let before = datagrams_sent();
     let batch = WriteBatch::begin();
     for number in 0..COUNT {
-        ends[number as usize % 2].1.write(&payload(&[number]), 1, None).unwrap();
+        let (_, writer) = &endpoints[number as usize % 2];
+        writer.write_words_at(&[number], 1);
     }
     drop(batch);
+
     let mut last_reception = 0;
     for number in 0..COUNT {
-        let sample = ends[number as usize % 2].0.recv_timeout(TIMEOUT).unwrap().unwrap();
-        assert_eq!(word(&sample, 0), number);
+        let (reader, _) = &endpoints[number as usize % 2];
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().unwrap();
+        assert_eq!(first_word(&sample), number);
         assert!(sample.info.reception_time >= last_reception);
         last_reception = sample.info.reception_time;
     }
@@ -46,19 +51,24 @@ fn the_samples_of_two_writers_share_datagrams_in_their_order() {
 
 #[test]
 fn a_batch_is_sent_on_request_and_outlives_no_writer() {
-    let (a, b) = cyclone_pair();
-    let (reader, writer) = connect(&a, &b, &raw("held", false));
+    let (publisher, subscriber) = cyclone_pair();
+    let (reader, writer) = connect(&publisher, &subscriber, &unkeyed_topic("held"));
     let batch = WriteBatch::begin();
-    let next = || word(&reader.recv_timeout(TIMEOUT).unwrap().expect("it was sent"), 0);
-    writer.write(&payload(&[1]), 1, None).unwrap();
+
+    // A flush sends the batch.
+    writer.write_words_at(&[1], 1);
     assert!(batch.has_unsent());
     batch.flush();
-    assert_eq!(next(), 1);
-    writer.write(&payload(&[2]), 1, None).unwrap();
+    assert_eq!(recv_first_word(&reader), 1);
+
+    // So does a wait for acknowledgments.
+    writer.write_words_at(&[2], 1);
     assert!(writer.wait_for_acknowledgments(TIMEOUT));
-    assert_eq!(next(), 2);
-    writer.write(&payload(&[3]), 1, None).unwrap();
-    drop((writer, a));
+    assert_eq!(recv_first_word(&reader), 2);
+
+    // So does the end of the writer and its participant.
+    writer.write_words_at(&[3], 1);
+    drop((writer, publisher));
     assert!(!batch.has_unsent());
-    assert_eq!(next(), 3);
+    assert_eq!(recv_first_word(&reader), 3);
 }

@@ -1,43 +1,48 @@
-//! Writers in a process that is stopped, resumed and killed. This test runs its own binary again
-//! as that process.
+//! A reader notices when the process of a writer is stopped, resumed and killed.
+//!
+//! A child process owns an instance (EXCLUSIVE ownership) and writes 1.0 at its start and 3.0 after
+//! the stop. A weaker writer in the test writes 2.0 in between.
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{ChildStdout, Command, Stdio};
 
-use crate::common::*;
 use tidewire_bus::{Change, Participant, Reader, Transports};
 use tidewire_idl::InstanceState;
 use tidewire_qos::policy::{LivelinessKind, Ownership};
 use tidewire_qos::{Duration, Liveliness, Qos};
 use tidewire_types::sensor::Temperature;
 
+use crate::common::*;
+
 const TOPIC: &str = "plant/temperature";
 
-/// Cyclone DDS asserts a writer's liveliness after four fifths of it, which a loaded machine may delay.
+/// Cyclone DDS asserts a writer's liveliness after four fifths of the lease. The last fifth must
+/// cover the delays of a loaded machine.
 const LEASE: std::time::Duration = std::time::Duration::from_millis(2_500);
 
-fn lively() -> Qos {
+fn leased_qos() -> Qos {
     let lease = Duration::from_nanos(LEASE.as_nanos() as u64);
     let liveliness = Liveliness { kind: LivelinessKind::Automatic, lease };
-    Qos { liveliness, ownership: Ownership::Exclusive, ..everything() }
+    Qos { liveliness, ownership: Ownership::Exclusive, ..lossless_qos() }
 }
 
 fn temperature(celsius: f64) -> Temperature {
     Temperature { point: "pump1".into(), celsius }
 }
 
-/// The process that is stopped: writes once, and when it has found that its liveliness was lost, says
-/// so.
+/// The child process writes once, waits until it has lost its liveliness, and writes again. It
+/// prints a line after each write.
 fn write_and_report_lost_liveliness() {
     let transports = std::env::var("TIDEWIRE_TEST_LIVELINESS").unwrap();
     let transports = if transports == "shm" { SHM } else { DDS };
     let domain = std::env::var("TIDEWIRE_TEST_DOMAIN").unwrap().parse().unwrap();
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
-    let qos = Qos { ownership_strength: 9, ..lively() };
+    let qos = Qos { ownership_strength: 9, ..leased_qos() };
     let writer = bus.writer::<Temperature>(TOPIC, &qos).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&temperature(1.0)).unwrap();
-    // A loaded machine may make it lose some before.
+
+    // On a loaded machine it may have lost its liveliness already.
     let before = writer.liveliness_lost().total;
     println!("written");
     until("its liveliness to be lost", || writer.liveliness_lost().total > before);
@@ -46,12 +51,12 @@ fn write_and_report_lost_liveliness() {
     std::thread::sleep(2 * TIMEOUT);
 }
 
-struct Other {
+struct WriterProcess {
     process: KillOnDrop,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
-impl Other {
+impl WriterProcess {
     fn start(program: &ChildProgram, domain: u16, transports: &str) -> Self {
         let mut process = KillOnDrop::spawn(
             program
@@ -65,10 +70,10 @@ impl Other {
         Self { process, lines }
     }
 
-    fn await_line(&mut self, word: &str) {
+    fn await_line(&mut self, text: &str) {
         assert!(
-            self.lines.by_ref().any(|line| line.unwrap().contains(word)),
-            "it never printed {word}"
+            self.lines.by_ref().any(|line| line.unwrap().contains(text)),
+            "it never printed {text}"
         );
     }
 
@@ -78,63 +83,79 @@ impl Other {
     }
 }
 
-/// Everything the reader receives, in order: a value, or the end of the instance.
-fn next_change(reader: &Reader<Temperature>) -> Option<Result<f64, InstanceState>> {
+/// What the reader receives of the instance.
+#[derive(PartialEq)]
+enum Update {
+    Value(f64),
+    Ended(InstanceState),
+}
+
+fn take_update(reader: &Reader<Temperature>) -> Option<Update> {
     match reader.take_change().unwrap()? {
-        Change::Data(sample) => Some(Ok(sample.data.celsius)),
+        Change::Data(sample) => Some(Update::Value(sample.data.celsius)),
         Change::Ended { info, key } => {
             assert_eq!(info.key, tidewire_idl::TypeSupport::key_hash(&temperature(0.0)));
             assert!(key.is_none(), "no key was sent");
-            Some(Err(info.state))
+            Some(Update::Ended(info.state))
         }
     }
+}
+
+/// Takes updates up to `expected`.
+fn wait_for_update(reader: &Reader<Temperature>, what: &str, expected: Update) {
+    until(what, || take_update(reader).is_some_and(|update| update == expected));
+}
+
+/// How many of a reader's writers are alive, and how many have let their lease run out.
+#[derive(Debug, PartialEq)]
+struct Writers {
+    alive: u32,
+    silent: u32,
+}
+
+fn writers_of(reader: &Reader<Temperature>) -> Writers {
+    let status = reader.liveliness_changed();
+    Writers { alive: status.alive_count, silent: status.not_alive_count }
 }
 
 fn a_stopped_process_is_noticed(transports: Transports, name: &str) {
     let program = ChildProgram::new(write_and_report_lost_liveliness);
     let domain = tidewire_bus::testing::free_domain();
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
-    let reader = bus.reader::<Temperature>(TOPIC, &lively()).unwrap();
-    let mut other = Other::start(&program, domain, name);
-    other.await_line("written");
-    let counts = || {
-        let status = reader.liveliness_changed();
-        (status.alive_count, status.not_alive_count)
-    };
-    let mut all = Vec::new();
-    let mut next = |what: &str, expected| {
-        until(what, || {
-            all.extend(next_change(&reader));
-            all.last() == Some(&expected)
-        });
-    };
-    next("the first sample", Ok(1.0));
-    until("it to be alive", || counts() == (1, 0));
+    let reader = bus.reader::<Temperature>(TOPIC, &leased_qos()).unwrap();
+    let mut owner = WriterProcess::start(&program, domain, name);
+    owner.await_line("written");
+    wait_for_update(&reader, "the first sample", Update::Value(1.0));
+    until("it to be alive", || writers_of(&reader) == Writers { alive: 1, silent: 0 });
 
-    other.signal("-STOP");
+    owner.signal("-STOP");
     // The status is never read, so the reader must detect this itself.
-    next("the end of its instance", Err(InstanceState::Unregistered));
-    assert_eq!(counts(), (0, 1));
+    wait_for_update(&reader, "the end of its instance", Update::Ended(InstanceState::Unregistered));
+    assert_eq!(writers_of(&reader), Writers { alive: 0, silent: 1 });
     assert!(reader.liveliness_changed().last.is_some());
-    let weak = bus.writer::<Temperature>(TOPIC, &lively()).unwrap();
+
+    let weak = bus.writer::<Temperature>(TOPIC, &leased_qos()).unwrap();
     weak.wait_for_readers(1, TIMEOUT).unwrap();
     weak.write(&temperature(2.0)).unwrap();
-    next("the weaker writer", Ok(2.0));
+    wait_for_update(&reader, "the weaker writer", Update::Value(2.0));
 
-    // On Cyclone DDS it may have asserted its liveliness a while before it was stopped, and has not been
-    // stopped for its lease yet.
+    // On Cyclone DDS the last assertion may lie well before the stop. Make the stop itself last
+    // longer than the lease.
     std::thread::sleep(LEASE + LEASE / 5);
-    other.signal("-CONT");
-    other.await_line("lost");
-    next("the stronger writer", Ok(3.0));
-    until("both to be alive", || counts() == (2, 0));
+    owner.signal("-CONT");
+    owner.await_line("lost");
+    wait_for_update(&reader, "the stronger writer", Update::Value(3.0));
+    until("both to be alive", || writers_of(&reader) == Writers { alive: 2, silent: 0 });
 
     let changes = reader.liveliness_changed().changes;
-    other.signal("-KILL");
-    until("the other to be gone", || counts() == (1, 0) || counts() == (1, 1));
+    owner.signal("-KILL");
+    until("the other to be gone", || {
+        matches!(writers_of(&reader), Writers { alive: 1, silent: 0 | 1 })
+    });
     assert!(reader.liveliness_changed().changes > changes);
+
     drop(weak);
-    next("the end of the instance", Err(InstanceState::Unregistered));
+    wait_for_update(&reader, "the end of the instance", Update::Ended(InstanceState::Unregistered));
 }
 
 #[test]

@@ -1,9 +1,10 @@
-//! Topics, types and participants by the names people give them, in any script, over each transport and over both.
+//! Names of topics, types and participants may be in any script, on every transport.
+
+use tidewire_bus::{RawReader, RawTopic, RawWriter, Transports, testing};
 
 use crate::common::*;
-use tidewire_bus::{Participant, RawTopic, Transports, testing};
 
-/// No two of them may meet, however a transport writes them.
+/// Some names look like the escaped form of another. They must stay apart all the same.
 const NAMES: [&str; 10] = [
     "Füllstand",
     "Fullstand",
@@ -17,40 +18,49 @@ const NAMES: [&str; 10] = [
     "Температура",
 ];
 
+struct Endpoints<'a> {
+    name: &'a str,
+    reader: RawReader,
+    writer: RawWriter,
+}
+
 fn every_name_has_a_topic_of_its_own(transports: Transports) {
     let domain = testing::free_domain();
-    let make = |name: &str| {
-        Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
-    };
-    let (here, there) = (make("Anlage/Öl"), make("工厂/🏭"));
+    let publisher = join(domain, "Anlage/Öl", transports);
+    let subscriber = join(domain, "工厂/🏭", transports);
+    // This name has 255 bytes.
     let long = "水".repeat(85);
     let names = NAMES.into_iter().chain([&*long]);
     let topic = |name: &str| RawTopic::new(name, "Maß::Größe", true);
-    let pairs: Vec<_> = names
+    let endpoints: Vec<_> = names
         .map(|name| {
-            let reader = there.raw_reader(&topic(name), &everything()).unwrap();
-            (name, reader, here.raw_writer(&topic(name), &everything()).unwrap())
+            let reader = subscriber.raw_reader(&topic(name), &lossless_qos()).unwrap();
+            let writer = publisher.raw_writer(&topic(name), &lossless_qos()).unwrap();
+            Endpoints { name, reader, writer }
         })
         .collect();
-    for (i, (name, _, writer)) in pairs.iter().enumerate() {
+
+    // Each topic carries its own index.
+    for (i, Endpoints { name, writer, .. }) in endpoints.iter().enumerate() {
         writer.wait_for_readers(1, TIMEOUT).unwrap_or_else(|error| panic!("{name}: {error}"));
-        writer.write(&payload(&[i as u32]), 0, None).unwrap();
+        writer.write_words(&[i as u32]);
     }
-    for (i, (name, reader, _)) in pairs.iter().enumerate() {
-        let mut got = Vec::new();
+
+    for (i, Endpoints { name, reader, .. }) in endpoints.iter().enumerate() {
+        let mut received = Vec::new();
         until(name, || {
-            reader.take_into(&mut got, 10);
-            !got.is_empty()
+            reader.take_into(&mut received, 10);
+            !received.is_empty()
         });
-        assert_eq!(word(&got[0], 0), i as u32, "{name}");
-        assert_eq!(got.len(), 1, "{name} got the sample of another topic");
+        assert_eq!(first_word(&received[0]), i as u32, "{name}");
+        assert_eq!(received.len(), 1, "{name} got the sample of another topic");
     }
-    for (_, reader, writer) in &pairs {
+    for Endpoints { reader, writer, .. } in &endpoints {
         assert_nothing_more(reader, writer);
     }
-    for (name, ..) in &pairs {
+    for Endpoints { name, .. } in &endpoints {
         until(&format!("{name} to be listed"), || {
-            there.topics().iter().any(|topic| topic.name == *name)
+            subscriber.topics().iter().any(|topic| topic.name == *name)
         });
     }
 }

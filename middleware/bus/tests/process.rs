@@ -1,14 +1,16 @@
-//! Two processes: this test runs its own binary again as the other side.
+//! Samples cross from one process to another, once and in order. The writer is a child process,
+//! which gets its domain and its transports from the environment.
 
 use std::process::Stdio;
 
-use crate::common::*;
 use tidewire_bus::Transports;
 use tidewire_types::sensor::Temperature;
 
+use crate::common::*;
+
 const COUNT: u32 = 2_000;
 
-fn parse(transports: &str) -> Transports {
+fn parse_transports(transports: &str) -> Transports {
     match transports {
         "dds" => DDS,
         "shm" => SHM,
@@ -20,14 +22,16 @@ fn parse(transports: &str) -> Transports {
 fn write_numbers() {
     let transports = std::env::var("TIDEWIRE_TEST_WRITER").unwrap();
     let domain = std::env::var("TIDEWIRE_TEST_DOMAIN").unwrap().parse().unwrap();
-    let bus = join(domain, "other/process", parse(&transports));
-    let writer = bus.writer::<Temperature>("plant/temperature", &everything()).unwrap();
+    let bus = join(domain, "other/process", parse_transports(&transports));
+    let writer = bus.writer::<Temperature>("plant/temperature", &lossless_qos()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
+
     for i in 0..COUNT {
         let point = format!("pump{}", i % 3);
         writer.write(&Temperature { point, celsius: f64::from(i) }).unwrap();
     }
     writer.wait_for_acknowledgments(TIMEOUT);
+
     if transports == "both" {
         assert_eq!(writer.dds_data_written(), 0);
     }
@@ -35,18 +39,19 @@ fn write_numbers() {
     until("the reader to go", || writer.matched_readers() == 0);
 }
 
-fn receive(transports: &str) {
+fn assert_child_is_received(transports: &str) {
     let program = ChildProgram::new(write_numbers);
     let domain = tidewire_bus::testing::free_domain();
-    let bus = join(domain, "reader", parse(transports));
-    let reader = bus.reader::<Temperature>("plant/temperature", &everything()).unwrap();
-    let mut other = KillOnDrop::spawn(
+    let bus = join(domain, "reader", parse_transports(transports));
+    let reader = bus.reader::<Temperature>("plant/temperature", &lossless_qos()).unwrap();
+    let mut child = KillOnDrop::spawn(
         program
             .command()
             .env("TIDEWIRE_TEST_WRITER", transports)
             .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
             .stdout(Stdio::null()),
     );
+
     // Each sample shows that the one before it came only once.
     for i in 0..COUNT {
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample of the other process");
@@ -57,21 +62,22 @@ fn receive(transports: &str) {
     }
     assert!(reader.take().unwrap().is_none());
     assert_eq!(reader.lost(), 0);
+
     drop(reader);
-    assert!(other.0.wait().unwrap().success());
+    assert!(child.0.wait().unwrap().success());
 }
 
 #[test]
 fn another_process_is_received_over_dds() {
-    receive("dds");
+    assert_child_is_received("dds");
 }
 
 #[test]
 fn another_process_is_received_over_shared_memory() {
-    receive("shm");
+    assert_child_is_received("shm");
 }
 
 #[test]
 fn another_process_is_received_once_over_both_and_sends_no_dds_data() {
-    receive("both");
+    assert_child_is_received("both");
 }

@@ -1,15 +1,19 @@
-//! DDS Security by profile: on Cyclone it holds, elsewhere it is refused, and nothing falls back to less.
+//! DDS Security, configured by a QoS profile. It works on Cyclone DDS and is refused elsewhere: a
+//! participant never falls back to running without it.
+//!
+//! [`Keys`] makes a temporary folder of credentials for each named participant.
 
 #[path = "../../cyclone/tests/common/keys.rs"]
 mod keys;
 
-use crate::common::*;
 use keys::Keys;
 use tidewire_bus::{Backend, BusError, Participant, testing};
 use tidewire_qos::{Library, Profile};
 
-/// A profile of `library` that names the files of `folder`.
-fn profile_of(folder: &std::path::Path) -> Profile {
+use crate::common::*;
+
+/// A profile with the credentials in `folder`. It inherits half of its properties.
+fn secure_profile(folder: &std::path::Path) -> Profile {
     let folder = folder.display();
     let text = format!(
         r#"<dds><qos_library name="Plant">
@@ -35,8 +39,9 @@ fn rustdds_refuses_security_and_names_the_backend_that_has_it() {
     let keys = Keys::new(&["us"]);
     let builder = || {
         let builder = Participant::builder().domain(testing::free_domain());
-        builder.dds(Backend::RustDds).profile(profile_of(&keys.folder("us")))
+        builder.dds(Backend::RustDds).profile(secure_profile(&keys.folder("us")))
     };
+
     for error in [
         builder().build().map(drop).unwrap_err(),
         builder().transports(DDS).build().map(drop).unwrap_err(),
@@ -61,8 +66,9 @@ fn shared_memory_is_refused_with_security() {
 #[test]
 fn half_a_profile_is_no_participant_without_security() {
     let keys = Keys::new(&["us"]);
-    let whole = profile_of(&keys.folder("us"));
+    let whole = secure_profile(&keys.folder("us"));
     assert!(whole.security().unwrap().is_some());
+
     let library = Library::parse(
         "half.xml",
         "<dds><qos_library name=\"L\">\n<qos_profile name=\"Half\">\n<domain_participant_qos><property><value>
@@ -70,8 +76,10 @@ fn half_a_profile_is_no_participant_without_security() {
          </value></property></domain_participant_qos></qos_profile></qos_library></dds>",
     );
     let half = library.unwrap().profile("Half").unwrap();
+
     let builder = Participant::builder().domain(testing::free_domain()).profile(half);
     let error = builder.build().map(drop).unwrap_err().to_string();
+
     assert!(error.contains("half.xml:2:20: DDS Security without the property"), "{error}");
     assert!(error.contains("`dds.sec.access.governance`"), "{error}");
 }
@@ -85,22 +93,23 @@ mod cyclone {
 
     use super::*;
 
-    const KEYS: &str = "TIDEWIRE_TEST_KEYS";
-    const DOMAIN: &str = "TIDEWIRE_TEST_DOMAIN";
+    const KEYS_VARIABLE: &str = "TIDEWIRE_TEST_KEYS";
+    const DOMAIN_VARIABLE: &str = "TIDEWIRE_TEST_DOMAIN";
     const COUNT: u32 = 200;
 
-    fn secured(domain: u16, folder: &Path, name: &str) -> Participant {
+    fn join_secured(domain: u16, folder: &Path, name: &str) -> Participant {
         let builder = Participant::builder().domain(domain).name(name).dds(Backend::Cyclone);
-        builder.profile(profile_of(folder)).build().unwrap()
+        builder.profile(secure_profile(folder)).build().unwrap()
     }
 
     /// The child process joins with a certificate and writes numbered samples.
     fn write_secured() {
-        let folder = std::env::var_os(KEYS).unwrap();
-        let domain = std::env::var(DOMAIN).unwrap().parse().unwrap();
-        let bus = secured(domain, Path::new(&folder), "plant/secured");
-        let writer = bus.writer::<Temperature>("plant/temperature", &everything()).unwrap();
+        let folder = std::env::var_os(KEYS_VARIABLE).unwrap();
+        let domain = std::env::var(DOMAIN_VARIABLE).unwrap().parse().unwrap();
+        let bus = join_secured(domain, Path::new(&folder), "plant/secured");
+        let writer = bus.writer::<Temperature>("plant/temperature", &lossless_qos()).unwrap();
         writer.wait_for_readers(1, TIMEOUT).unwrap();
+
         for i in 0..COUNT {
             let point = format!("pump{}", i % 3);
             writer.write(&Temperature { point, celsius: f64::from(i) }).unwrap();
@@ -114,45 +123,52 @@ mod cyclone {
         let program = ChildProgram::new(write_secured);
         let keys = Keys::new(&["us", "them"]);
         let domain = testing::free_domain();
-        let us = secured(domain, &keys.folder("us"), "plant/us");
-        let reader = us.reader::<Temperature>("plant/temperature", &everything()).unwrap();
+        let us = join_secured(domain, &keys.folder("us"), "plant/us");
+        let reader = us.reader::<Temperature>("plant/temperature", &lossless_qos()).unwrap();
+
         // A participant without a certificate neither sends nor receives, on any transport.
         let strangers = [Backend::RustDds, Backend::Cyclone].map(|backend| {
             let builder = Participant::builder().domain(domain).name(backend.name());
             builder.dds(backend).build().unwrap()
         });
-        let readers = [&strangers[0], &strangers[1]]
-            .map(|bus| bus.reader::<Temperature>("plant/temperature", &everything()).unwrap());
-        let writers = [&strangers[0], &strangers[1]]
-            .map(|bus| bus.writer::<Temperature>("plant/temperature", &everything()).unwrap());
+        let stranger_readers = [&strangers[0], &strangers[1]]
+            .map(|bus| bus.reader::<Temperature>("plant/temperature", &lossless_qos()).unwrap());
+        let stranger_writers = [&strangers[0], &strangers[1]]
+            .map(|bus| bus.writer::<Temperature>("plant/temperature", &lossless_qos()).unwrap());
         let point = "stranger".to_owned();
-        for writer in &writers {
+        for writer in &stranger_writers {
             writer.wait_for_readers(2, TIMEOUT).unwrap();
             writer.write(&Temperature { point: point.clone(), celsius: -1.0 }).unwrap();
         }
-        let _other = KillOnDrop::spawn(
+
+        // The secured reader gets the samples of the secured child, and none in between.
+        let _child = KillOnDrop::spawn(
             program
                 .command()
-                .env(KEYS, keys.folder("them"))
-                .env(DOMAIN, domain.to_string())
+                .env(KEYS_VARIABLE, keys.folder("them"))
+                .env(DOMAIN_VARIABLE, domain.to_string())
                 .stdout(Stdio::null()),
         );
         for i in 0..COUNT {
             let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample of the other");
             assert_eq!(sample.data.celsius, f64::from(i));
         }
-        for writer in &writers {
+
+        // The strangers get their own four samples.
+        for writer in &stranger_writers {
             writer.write(&Temperature { point: point.clone(), celsius: -2.0 }).unwrap();
         }
-        for reader in &readers {
+        for reader in &stranger_readers {
             for _ in 0..4 {
                 let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("what strangers wrote");
                 assert_eq!(sample.data.point, "stranger");
             }
         }
+
+        // Nothing has crossed between the two groups.
         settle();
         assert!(reader.take().unwrap().is_none());
-        assert!(readers.iter().all(|reader| reader.take().unwrap().is_none()));
+        assert!(stranger_readers.iter().all(|reader| reader.take().unwrap().is_none()));
         let topics = us.topics();
         let topic = topics.iter().find(|topic| topic.name == "plant/temperature").unwrap();
         assert_eq!(topic.writers.len(), 1, "{topic:?}");

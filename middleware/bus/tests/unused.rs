@@ -2,11 +2,12 @@
 //!
 //! `launch/bench/tests/allocations.rs` checks that a sample needs no extra allocation.
 
-use crate::common::*;
 use tidewire_bus::{States, StatusMask};
 use tidewire_types::bench::Block64;
 
-fn threads(name: &str) -> usize {
+use crate::common::*;
+
+fn count_threads_named(name: &str) -> usize {
     let tasks = std::fs::read_dir("/proc/self/task").unwrap().flatten();
     let names = tasks.filter_map(|task| std::fs::read_to_string(task.path().join("comm")).ok());
     names.filter(|comm| comm.trim() == name).count()
@@ -14,19 +15,28 @@ fn threads(name: &str) -> usize {
 
 #[test]
 fn statuses_and_caches_start_no_thread_until_used() {
-    let (a, b) = pair(BOTH);
-    let reader = b.reader::<Block64>("quiet", &everything()).unwrap();
-    let writer = a.writer::<Block64>("quiet", &everything()).unwrap();
+    let (publisher, subscriber) = participant_pair(BOTH);
+
+    // Delivery, reading a status and a guard condition need no thread.
+    let reader = subscriber.reader::<Block64>("quiet", &lossless_qos()).unwrap();
+    let writer = publisher.writer::<Block64>("quiet", &lossless_qos()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&Block64::default()).unwrap();
     assert!(reader.recv_timeout(TIMEOUT).unwrap().is_some());
     until("the match", || reader.subscription_matched().current == 1);
-    let (set, guard) = (b.wait_set(), b.guard_condition());
+    let set = subscriber.wait_set();
+    let guard = subscriber.guard_condition();
     set.attach(&guard).unwrap();
-    assert_eq!(threads("tidewire-watch"), 0);
+    assert_eq!(count_threads_named("tidewire-watch"), 0);
+
+    // A status condition starts one for its participant.
     set.attach(&reader.status_condition(StatusMask::SUBSCRIPTION_MATCHED)).unwrap();
-    until("the thread of the participant that asked", || threads("tidewire-watch") == 1);
-    let cached = a.cached_reader::<Block64>("quiet", &everything()).unwrap();
-    until("the thread of the other", || threads("tidewire-watch") == 2);
+    until("the thread of the participant that asked", || {
+        count_threads_named("tidewire-watch") == 1
+    });
+
+    // So does a cached reader.
+    let cached = publisher.cached_reader::<Block64>("quiet", &lossless_qos()).unwrap();
+    until("the thread of the other", || count_threads_named("tidewire-watch") == 2);
     assert!(cached.read(1, States::ANY).unwrap().is_empty());
 }

@@ -1,5 +1,6 @@
-//! Processes that cannot share memory: another user's, and one in a container. This test runs its own
-//! binary again as the other side, and takes root.
+//! Processes that cannot share memory, those of another user or in a container, talk over DDS.
+//!
+//! The other side is a child process that runs [`echo`]. The tests are skipped without root.
 
 use std::fs::{self, Permissions};
 use std::io::Read;
@@ -8,12 +9,13 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use crate::common::*;
 use parking_lot::Mutex;
 use tidewire_bus::{Participant, other_users};
 use tidewire_types::sensor::Temperature;
 
-const USER: u32 = 54_321;
+use crate::common::*;
+
+const OTHER_UID: u32 = 54_321;
 
 /// The child process writes back what it reads, up to the first negative value.
 fn echo() {
@@ -21,10 +23,12 @@ fn echo() {
     let bus = Participant::builder().domain(domain.parse().unwrap()).build().unwrap();
     let shares = std::env::var("TIDEWIRE_TEST_SHARES").unwrap() == "true";
     assert_eq!(bus.transports().shm, shares, "shared memory of its own");
-    let reader = bus.reader::<Temperature>("there", &everything()).unwrap();
-    let writer = bus.writer::<Temperature>("back", &everything()).unwrap();
+
+    let reader = bus.reader::<Temperature>("there", &lossless_qos()).unwrap();
+    let writer = bus.writer::<Temperature>("back", &lossless_qos()).unwrap();
     // VOLATILE: an earlier reply would be lost.
     writer.wait_for_readers(1, TIMEOUT).unwrap();
+
     loop {
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample");
         writer.write(&sample.data).unwrap();
@@ -36,7 +40,7 @@ fn echo() {
     }
 }
 
-fn is_root() -> bool {
+fn is_root_or_skip() -> bool {
     let root = rustix::process::getuid().is_root();
     if !root {
         tidewire_skip::skip!("becoming another user takes root");
@@ -46,29 +50,37 @@ fn is_root() -> bool {
 
 /// Serialises copying and spawning. A process forked while another thread writes a copy holds it
 /// open, so running the copy fails (ETXTBSY).
-static ONE: Mutex<()> = Mutex::new(());
+static SPAWN_LOCK: Mutex<()> = Mutex::new(());
 
-/// This binary where other users may run it.
-struct Program {
+/// Whether the child must find that it has shared memory of its own.
+#[derive(PartialEq)]
+enum ChildShm {
+    Available,
+    Unavailable,
+}
+
+/// A copy of this test binary that other users may run.
+struct PublicBinary {
     child: ChildProgram,
     path: PathBuf,
     _dir: tempfile::TempDir,
 }
 
-impl Program {
+impl PublicBinary {
     fn new(child: ChildProgram) -> Self {
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).unwrap();
         let path = dir.path().join("test");
-        let _one = ONE.lock();
+        let _guard = SPAWN_LOCK.lock();
         fs::copy(std::env::current_exe().unwrap(), &path).unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o755)).unwrap();
         Self { child, path, _dir: dir }
     }
 
-    /// Starts it through `command`, which it is the last argument of.
-    fn start(&self, mut command: Command, domain: u16, shares: bool) -> KillOnDrop {
-        let _one = ONE.lock();
+    /// Starts the copy as the last argument of `command`.
+    fn start(&self, mut command: Command, domain: u16, shm: ChildShm) -> KillOnDrop {
+        let shares = shm == ChildShm::Available;
+        let _guard = SPAWN_LOCK.lock();
         self.child
             .append_to(command.arg(&self.path))
             .env("TIDEWIRE_TEST_ELSE", domain.to_string())
@@ -80,15 +92,15 @@ impl Program {
     }
 }
 
-/// As another user, without any rights.
-fn as_user() -> Command {
+/// A command that runs its arguments as an unprivileged user.
+fn as_other_user() -> Command {
     let mut command = Command::new("env");
-    command.uid(USER).gid(USER);
+    command.uid(OTHER_UID).gid(OTHER_UID);
     command
 }
 
-/// With another /dev/shm, as in a container.
-fn contained() -> Command {
+/// A command that runs its arguments with another /dev/shm, as in a container.
+fn in_container() -> Command {
     let mut command = Command::new("unshare");
     command.args([
         "--mount",
@@ -100,19 +112,22 @@ fn contained() -> Command {
     command
 }
 
-fn bus(domain: u16) -> Participant {
+fn join_with_defaults(domain: u16) -> Participant {
     Participant::builder().domain(domain).build().unwrap()
 }
 
-/// Both sides on both transports: samples go by DDS, each once, and the other side logs nothing.
-fn exchange(bus: &Participant, mut other: KillOnDrop) {
-    let writer = bus.writer::<Temperature>("there", &everything()).unwrap();
-    let reader = bus.reader::<Temperature>("back", &everything()).unwrap();
+/// Asserts that samples go to the child and back by DDS, each once, and that the child logs
+/// nothing.
+fn assert_echo_over_dds(bus: &Participant, mut process: KillOnDrop) {
+    let writer = bus.writer::<Temperature>("there", &lossless_qos()).unwrap();
+    let reader = bus.reader::<Temperature>("back", &lossless_qos()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     reader.wait_for_writers(1, TIMEOUT).unwrap();
+
     let topics = bus.topics();
-    let theirs = topics.iter().flat_map(|topic| topic.writers.iter().chain(&topic.readers));
-    assert!(theirs.filter(|endpoint| !endpoint.own).all(|endpoint| !endpoint.local));
+    let endpoints = topics.iter().flat_map(|topic| topic.writers.iter().chain(&topic.readers));
+    assert!(endpoints.filter(|endpoint| !endpoint.own).all(|endpoint| !endpoint.local));
+
     // Each answer shows that the one before it came only once.
     for celsius in [1.0, 2.0, 3.0, -1.0] {
         let sent = Temperature { point: "p".into(), celsius };
@@ -123,53 +138,67 @@ fn exchange(bus: &Participant, mut other: KillOnDrop) {
     assert!(writer.dds_data_written() >= 4);
     assert!(reader.take().unwrap().is_none());
     assert_eq!(reader.lost(), 0);
+
+    // The child ends when our reader has gone.
     drop(reader);
     let mut stderr = String::new();
-    other.0.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
-    assert!(other.0.wait().unwrap().success(), "{stderr}");
+    process.0.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
+    assert!(process.0.wait().unwrap().success(), "{stderr}");
     assert_eq!(stderr, "");
 }
 
 #[test]
 fn another_user_is_matched_over_dds_in_either_order() {
     let child = ChildProgram::new(echo);
-    if !is_root() {
+    if !is_root_or_skip() {
         return;
     }
-    let program = Program::new(child);
+    let program = PublicBinary::new(child);
+
+    // We join first.
     let domain = tidewire_bus::testing::free_domain();
-    let first = bus(domain);
-    exchange(&first, program.start(as_user(), domain, true));
+    let first = join_with_defaults(domain);
+    assert_echo_over_dds(&first, program.start(as_other_user(), domain, ChildShm::Available));
     drop(first);
 
+    // The other user joins first.
     let domain = tidewire_bus::testing::free_domain();
-    let other = program.start(as_user(), domain, true);
-    until("the other user's directory", || other_users().contains(&USER));
-    exchange(&bus(domain), other);
-    until("its removal", || !other_users().contains(&USER));
+    let process = program.start(as_other_user(), domain, ChildShm::Available);
+    until("the other user's directory", || other_users().contains(&OTHER_UID));
+    assert_echo_over_dds(&join_with_defaults(domain), process);
+    until("its removal", || !other_users().contains(&OTHER_UID));
 }
 
 #[test]
 fn another_user_in_our_directory_continues_without_shared_memory() {
     let child = ChildProgram::new(echo);
-    if !is_root() {
+    if !is_root_or_skip() {
         return;
     }
+
     let domain = tidewire_bus::testing::free_domain();
-    let ours = bus(domain);
+    let ours = join_with_defaults(domain);
     let uid = rustix::process::getuid().as_raw();
-    let mut command = as_user();
+    let mut command = as_other_user();
     command.arg(format!("TIDEWIRE_SHM_DIR=/dev/shm/tidewire-{uid}"));
-    exchange(&ours, Program::new(child).start(command, domain, false));
+
+    assert_echo_over_dds(
+        &ours,
+        PublicBinary::new(child).start(command, domain, ChildShm::Unavailable),
+    );
 }
 
 #[test]
 fn a_container_is_met_over_dds() {
     let child = ChildProgram::new(echo);
-    if !is_root() {
+    if !is_root_or_skip() {
         return;
     }
+
     let domain = tidewire_bus::testing::free_domain();
-    let ours = bus(domain);
-    exchange(&ours, Program::new(child).start(contained(), domain, true));
+    let ours = join_with_defaults(domain);
+    assert_echo_over_dds(
+        &ours,
+        PublicBinary::new(child).start(in_container(), domain, ChildShm::Available),
+    );
 }

@@ -1,35 +1,49 @@
-//! What the tests of the bus share.
+//! Fixtures that the tests of the bus share: participants on a domain of their own, topics and QoS.
+//!
+//! Raw samples in these tests are lists of `u32` "words" behind an XCDR1 header.
 
 pub mod writing;
 
 use std::time::Duration;
 
-use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, Sample, Transports, testing};
+use tidewire_bus::{
+    Participant, RawReader, RawTopic, RawWriter, Reader, Sample, Transports, testing,
+};
 use tidewire_qos::Qos;
 pub use tidewire_skip::{ChildProgram, KillOnDrop, until};
+use tidewire_types::sensor::Temperature;
 
 /// Long enough for a loaded machine; nothing waits it out unless it fails.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
+
+pub const HOUR_NS: i64 = 3_600_000_000_000;
 
 pub const DDS: Transports = Transports { dds: true, shm: false };
 pub const SHM: Transports = Transports { dds: false, shm: true };
 pub const BOTH: Transports = Transports { dds: true, shm: true };
 
 /// Two participants of one domain, `plant/a` and `plant/b`.
-pub fn pair(transports: Transports) -> (Participant, Participant) {
-    pair_of(transports, transports)
+pub fn participant_pair(transports: Transports) -> (Participant, Participant) {
+    let domain = testing::free_domain();
+    (join(domain, "plant/a", transports), join(domain, "plant/b", transports))
 }
 
-pub fn pair_of(a: Transports, b: Transports) -> (Participant, Participant) {
+/// Two participants of one domain that talk over Cyclone DDS alone.
+#[cfg(feature = "cyclone")]
+pub fn cyclone_pair() -> (Participant, Participant) {
+    use tidewire_bus::Backend;
+
     let domain = testing::free_domain();
-    (join(domain, "plant/a", a), join(domain, "plant/b", b))
+    let builder = || Participant::builder().domain(domain).transports(DDS).dds(Backend::Cyclone);
+    (builder().build().unwrap(), builder().build().unwrap())
 }
 
 pub fn join(domain: u16, name: &str, transports: Transports) -> Participant {
     Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
 }
 
-/// Asserts that `reader` has taken all that `writer` has sent: a sample written now is its next one.
+/// Asserts that `reader` has taken all that `writer` has sent: a sample written now is its next
+/// one.
 #[track_caller]
 pub fn assert_nothing_more(reader: &RawReader, writer: &RawWriter) {
     let marker = payload(&[u32::MAX, u32::MAX]);
@@ -47,14 +61,23 @@ pub fn settle() {
     std::thread::sleep(Duration::from_millis(300));
 }
 
-pub fn raw(name: &str, keyed: bool) -> RawTopic {
+pub fn raw_topic(name: &str, keyed: bool) -> RawTopic {
     RawTopic::new(name, "test::Raw", keyed)
 }
 
-/// A reader of `to`, and a writer of `from` that has matched it, both with the QoS of [`everything`].
+pub fn keyed_topic(name: &str) -> RawTopic {
+    raw_topic(name, true)
+}
+
+pub fn unkeyed_topic(name: &str) -> RawTopic {
+    raw_topic(name, false)
+}
+
+/// A reader of `to`, and a writer of `from` that has matched it, both with the QoS of
+/// [`lossless_qos`].
 pub fn connect(from: &Participant, to: &Participant, topic: &RawTopic) -> (RawReader, RawWriter) {
-    let reader = to.raw_reader(topic, &everything()).unwrap();
-    let writer = from.raw_writer(topic, &everything()).unwrap();
+    let reader = to.raw_reader(topic, &lossless_qos()).unwrap();
+    let writer = from.raw_writer(topic, &lossless_qos()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     (reader, writer)
 }
@@ -68,13 +91,59 @@ pub fn payload(words: &[u32]) -> Vec<u8> {
     bytes
 }
 
-pub fn word(sample: &Sample, index: usize) -> u32 {
-    let at = 4 + 4 * index;
-    u32::from_le_bytes(sample.payload[at..at + 4].try_into().unwrap())
+/// Reads a word of a sample that was made by [`payload`].
+pub fn word_at(sample: &Sample, index: usize) -> u32 {
+    let offset = 4 + 4 * index;
+    u32::from_le_bytes(sample.payload[offset..offset + 4].try_into().unwrap())
+}
+
+pub fn first_word(sample: &Sample) -> u32 {
+    word_at(sample, 0)
+}
+
+/// Waits for the next sample and returns its first word.
+#[track_caller]
+pub fn recv_first_word(reader: &RawReader) -> u32 {
+    first_word(&reader.recv_timeout(TIMEOUT).unwrap().expect("a sample"))
+}
+
+/// Writes a [`payload`] without a key hash, and panics if that fails.
+pub trait WriteWords {
+    fn write_words_at(&self, words: &[u32], source_time: i64);
+
+    /// Writes with a source time of zero.
+    #[track_caller]
+    fn write_words(&self, words: &[u32]) {
+        self.write_words_at(words, 0);
+    }
+}
+
+impl WriteWords for RawWriter {
+    #[track_caller]
+    fn write_words_at(&self, words: &[u32], source_time: i64) {
+        let bytes = payload(words);
+        self.write(&bytes, source_time, None).unwrap();
+    }
+}
+
+/// Takes the samples that have arrived so far and returns their values.
+pub fn drain_celsius(reader: &Reader<Temperature>) -> Vec<f64> {
+    std::iter::from_fn(|| reader.take().unwrap()).map(|sample| sample.data.celsius).collect()
+}
+
+/// Takes values until the newest one is `last`.
+#[track_caller]
+pub fn take_celsius_up_to(reader: &Reader<Temperature>, last: f64) -> Vec<f64> {
+    let mut received = Vec::new();
+    until("the last sample", || {
+        received.extend(drain_celsius(reader));
+        received.last() == Some(&last)
+    });
+    received
 }
 
 /// RELIABLE, KEEP_ALL, without a limit that a slow test could run into.
-pub fn everything() -> Qos {
+pub fn lossless_qos() -> Qos {
     let mut qos = Qos::reliable();
     qos.reliability = tidewire_qos::policy::Reliability::Reliable {
         max_blocking_time: tidewire_qos::Duration::from_secs(10),

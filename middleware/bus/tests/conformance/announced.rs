@@ -1,53 +1,66 @@
 //! Octets that endpoints announce for others to read (DDS 1.4, 2.2.3.1 to 2.2.3.3).
+//!
+//! Each conformance case in this file runs once for each `cell` of the QoS support table (a
+//! transport, typed or raw, keyed or not), and returns how well the policy is supported there.
 
 use tidewire_qos::Qos;
 use tidewire_qos::policy::Policy;
 
-use crate::common::everything;
-use crate::conformance::cases::Found;
+use crate::common::lossless_qos;
+use crate::conformance::cases::Finding;
 use crate::conformance::harness::Combination;
-use crate::conformance::refusals::refused;
+use crate::conformance::refusals::{BOTH_SIDES, assert_refused};
 
 /// Each side finds what the other has announced, whatever bytes they are.
 fn announced_data(
-    c: &Combination<'_>,
+    cell: &Combination<'_>,
     policy: Policy,
     set: fn(&mut Qos, Vec<u8>),
     get: fn(&Qos) -> &[u8],
-) -> Found {
-    let with = |octets: Vec<u8>| {
-        let mut qos = everything();
+) -> Finding {
+    let qos_with = |octets: Vec<u8>| {
+        let mut qos = lossless_qos();
         set(&mut qos, octets);
         qos
     };
-    if c.is_rustdds() {
-        return refused(c, policy, &with(vec![1]), "writer reader");
+
+    if cell.is_rustdds() {
+        return assert_refused(cell, policy, &qos_with(vec![1]), BOTH_SIDES);
     }
-    refused(c, policy, &with(vec![1; 5_000]), "writer reader");
-    let all: Vec<u8> = (0..=255).cycle().take(3_000).collect();
-    let _writer = c.writer("told", &with(all.clone())).unwrap();
-    let _reader = c.reader("told", &with(b"\0line 4".to_vec())).unwrap();
-    let (offered, requested) = c.announced("told");
-    assert_eq!((get(&offered), get(&requested)), (&*all, &b"\0line 4"[..]));
-    Found::kept()
+
+    // This is too much to announce.
+    assert_refused(cell, policy, &qos_with(vec![1; 5_000]), BOTH_SIDES);
+
+    let every_byte: Vec<u8> = (0..=255).cycle().take(3_000).collect();
+    let _writer = cell.writer("told", &qos_with(every_byte.clone())).unwrap();
+    let _reader = cell.reader("told", &qos_with(b"\0line 4".to_vec())).unwrap();
+
+    let (offered, requested) = cell.announced("told");
+    assert_eq!((get(&offered), get(&requested)), (&*every_byte, &b"\0line 4"[..]));
+    Finding::kept()
 }
 
-pub fn user_data(c: &Combination<'_>) -> Found {
-    announced_data(c, Policy::UserData, |qos, octets| qos.user_data = octets, |qos| &qos.user_data)
-}
-
-pub fn topic_data(c: &Combination<'_>) -> Found {
+pub fn user_data(cell: &Combination<'_>) -> Finding {
     announced_data(
-        c,
+        cell,
+        Policy::UserData,
+        |qos, octets| qos.user_data = octets,
+        |qos| &qos.user_data,
+    )
+}
+
+pub fn topic_data(cell: &Combination<'_>) -> Finding {
+    announced_data(
+        cell,
         Policy::TopicData,
         |qos, octets| qos.topic_data = octets,
         |qos| &qos.topic_data,
     )
 }
 
-pub fn group_data(c: &Combination<'_>) -> Found {
+pub fn group_data(cell: &Combination<'_>) -> Finding {
     announced_data(
-        c,
+        cell,
         Policy::GroupData,
         |qos, octets| qos.group_data = octets,
         |qos| &qos.group_data,

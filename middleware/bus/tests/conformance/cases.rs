@@ -1,4 +1,4 @@
-//! The list of cases.
+//! The cases of the conformance suite, one for each row of the QoS support table.
 
 use tidewire_qos::policy::Policy;
 use tidewire_qos::support::Support;
@@ -9,28 +9,35 @@ use crate::conformance::{
     refusals,
 };
 
-/// What a case found.
-pub struct Found {
+/// How well a case found its policy supported in one cell of the table.
+pub struct Finding {
     pub support: Support,
     /// Why it is refused, or what it takes.
     pub note: String,
 }
 
-impl Found {
+impl Finding {
+    /// The policy holds as DDS specifies it.
     pub fn kept() -> Self {
         Self { support: Support::Kept, note: String::new() }
     }
 
+    /// The policy holds within the limits that `note` states.
     pub fn mostly(note: &str) -> Self {
         Self { support: Support::Mostly, note: note.into() }
     }
 
+    pub fn refused(note: &str) -> Self {
+        Self { support: Support::Refused, note: note.into() }
+    }
+
+    /// The policy is accepted, but only as a hint.
     pub fn hint(note: &str) -> Self {
         Self { support: Support::Hint, note: note.into() }
     }
 
     /// Where the policy has no meaning, such as instances on a topic without a key.
-    pub fn nothing(note: &str) -> Self {
+    pub fn not_applicable(note: &str) -> Self {
         Self { support: Support::NotApplicable, note: note.into() }
     }
 }
@@ -38,9 +45,10 @@ impl Found {
 /// One thing a policy asks for.
 pub struct Case {
     pub policy: Policy,
+    /// The value or aspect that the row is about. It is empty if the row covers the whole policy.
     pub value: &'static str,
     /// Panics if the policy is neither kept nor refused.
-    pub run: fn(&Combination<'_>) -> Found,
+    pub run: fn(&Combination<'_>) -> Finding,
 }
 
 impl Case {
@@ -57,6 +65,7 @@ macro_rules! cases {
     };
 }
 
+// Each line has a policy, its value or aspect, and the function that checks it.
 cases! {
     Reliability "RELIABLE" delivery::reliable;
     Reliability "BEST_EFFORT" delivery::best_effort;

@@ -1,70 +1,103 @@
 //! Writers that assert their liveliness, and those that do not (DDS 1.4, 2.2.3.11).
+//!
+//! Each conformance case in this file runs once for each `cell` of the QoS support table (a
+//! transport, typed or raw, keyed or not), and returns how well the policy is supported there.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration as Span, Instant};
+use std::time::{Duration as StdDuration, Instant};
 
 use tidewire_idl::InstanceState;
 use tidewire_qos::policy::{LivelinessKind, Ownership, Policy};
 use tidewire_qos::{Duration, Liveliness, Qos};
 
-use crate::common::{everything, until};
-use crate::conformance::cases::Found;
-use crate::conformance::harness::{Combination, R, W};
-use crate::conformance::refusals::refused;
+use crate::common::{lossless_qos, until};
+use crate::conformance::cases::Finding;
+use crate::conformance::harness::{AnyReader, AnyWriter, Combination, Instance};
+use crate::conformance::refusals::{BOTH_SIDES, Side, assert_refused};
 
 /// Long enough for a loaded machine, which on the way over DDS delays more threads.
-fn lease_of(c: &Combination<'_>) -> Span {
-    Span::from_millis(if c.is_shm() { 600 } else { 2_000 })
+fn lease_of(cell: &Combination<'_>) -> StdDuration {
+    StdDuration::from_millis(if cell.is_shm() { 600 } else { 2_000 })
 }
 
-fn lively(kind: LivelinessKind, lease: Span) -> Qos {
+fn liveliness_qos(kind: LivelinessKind, lease: StdDuration) -> Qos {
     let lease = Duration::from_nanos(lease.as_nanos() as u64);
-    Qos { liveliness: Liveliness { kind, lease }, ..everything() }
+    Qos { liveliness: Liveliness { kind, lease }, ..lossless_qos() }
 }
 
-/// Matched writers alive, and not.
-fn counts(reader: &R) -> (u32, u32) {
+/// How many of a reader's writers are alive, and how many have let their lease run out.
+#[derive(Debug, PartialEq)]
+struct Writers {
+    alive: u32,
+    silent: u32,
+}
+
+const ONE_ALIVE: Writers = Writers { alive: 1, silent: 0 };
+const ONE_SILENT: Writers = Writers { alive: 0, silent: 1 };
+
+fn writers_of(reader: &AnyReader) -> Writers {
     let status = reader.liveliness();
-    (status.alive_count, status.not_alive_count)
+    Writers { alive: status.alive_count, silent: status.not_alive_count }
 }
 
-/// Calls `assert` repeatedly for more than a lease. Returns `see` after the first call and at the
-/// end, or `None` if the machine delayed the calls in all three attempts.
-fn keep_up<T>(lease: Span, mut assert: impl FnMut(), see: impl Fn() -> T) -> Option<[T; 2]> {
-    (0..3).find_map(|_| try_to_keep_up(lease, &mut assert, &see))
+/// What was observed at the start and at the end of [`keep_alive`].
+struct Observed<T> {
+    start: T,
+    end: T,
 }
 
-fn try_to_keep_up<T>(lease: Span, mut assert: impl FnMut(), see: impl Fn() -> T) -> Option<[T; 2]> {
-    struct Ends<'a>(&'a AtomicBool);
-    impl Drop for Ends<'_> {
-        fn drop(&mut self) {
-            self.0.store(true, Ordering::Relaxed);
-        }
+/// Calls `renew` repeatedly for two leases, and `observe` after the first call and at the end.
+/// Returns `None` if the machine delayed the calls in all three attempts, which proves nothing.
+fn keep_alive<T>(
+    lease: StdDuration,
+    mut renew: impl FnMut(),
+    observe: impl Fn() -> T,
+) -> Option<Observed<T>> {
+    (0..3).find_map(|_| try_to_keep_alive(lease, &mut renew, &observe))
+}
+
+/// Ends the witness threads, also when an assertion fails.
+struct StopOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
     }
+}
 
+fn try_to_keep_alive<T>(
+    lease: StdDuration,
+    mut renew: impl FnMut(),
+    observe: impl Fn() -> T,
+) -> Option<Observed<T>> {
     let over = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let ends = Ends(&over);
+        let stop_witnesses = StopOnDrop(&over);
         // Other threads may be delayed too. Idle witness threads detect that.
         let witnesses: Vec<_> = (0..8)
             .map(|_| scope.spawn(|| longest_gap(|| !over.load(Ordering::Relaxed), || {})))
             .collect();
-        assert();
-        let (start, first) = (Instant::now(), see());
-        let own = longest_gap(|| start.elapsed() < 2 * lease, &mut assert);
-        let end = see();
-        drop(ends);
-        let others = witnesses.into_iter().map(|witness| witness.join().unwrap());
-        let late = own.max(start.elapsed().saturating_sub(2 * lease)).max(others.max().unwrap());
-        (late < lease / 5).then_some([first, end])
+
+        renew();
+        let started = Instant::now();
+        let start = observe();
+        let own_gap = longest_gap(|| started.elapsed() < 2 * lease, &mut renew);
+        let end = observe();
+        drop(stop_witnesses);
+
+        let overrun = started.elapsed().saturating_sub(2 * lease);
+        let witness_gaps = witnesses.into_iter().map(|witness| witness.join().unwrap());
+        let worst_delay = own_gap.max(overrun).max(witness_gaps.max().unwrap());
+        (worst_delay < lease / 5).then_some(Observed { start, end })
     })
 }
 
-/// How long it took at most from one `act` to the next, which are to come every 20 ms.
-fn longest_gap(mut goes_on: impl FnMut() -> bool, mut act: impl FnMut()) -> Span {
-    let (mut last, mut longest) = (Instant::now(), Span::ZERO);
+/// Calls `act` every 20 ms while `goes_on`, and returns the longest time between two calls.
+fn longest_gap(mut goes_on: impl FnMut() -> bool, mut act: impl FnMut()) -> StdDuration {
+    let mut last = Instant::now();
+    let mut longest = StdDuration::ZERO;
     while goes_on() {
-        std::thread::sleep(Span::from_millis(20));
+        std::thread::sleep(StdDuration::from_millis(20));
         act();
         longest = longest.max(last.elapsed());
         last = Instant::now();
@@ -73,165 +106,205 @@ fn longest_gap(mut goes_on: impl FnMut() -> bool, mut act: impl FnMut()) -> Span
 }
 
 /// AUTOMATIC needs no assertions, and a lease that is too long is incompatible.
-pub fn lease(c: &Combination<'_>) -> Found {
-    let qos = lively(LivelinessKind::Automatic, lease_of(c));
-    if c.is_rustdds() {
-        refused(c, Policy::Liveliness, &qos, "writer");
-        let found = refused(c, Policy::Liveliness, &qos, "reader");
+pub fn lease(cell: &Combination<'_>) -> Finding {
+    let qos = liveliness_qos(LivelinessKind::Automatic, lease_of(cell));
+    if cell.is_rustdds() {
+        assert_refused(cell, Policy::Liveliness, &qos, &[Side::Writer]);
+        let found = assert_refused(cell, Policy::Liveliness, &qos, &[Side::Reader]);
+
+        // RustDDS does accept a writer with a lease of three seconds.
         let mut enough = qos;
         enough.liveliness.lease = Duration::from_secs(3);
-        c.fits("of a writer", &enough, &everything());
+        cell.assert_compatible("of a writer", &enough, &lossless_qos());
         return found;
     }
-    // Cyclone DDS 11.0.1 takes a writer for silent when another one of its participant with the same
-    // lease leaves.
-    c.alone(|c| {
-        let (writer, reader) = c.matched("automatic", &qos, &qos).unwrap();
-        until("it to be seen alive", || counts(&reader) == (1, 0));
-        let see = || (reader.liveliness().changes, writer.lost_liveliness().total);
-        if let Some([first, end]) = keep_up(lease_of(c), || {}, see)
-            && end.1 == 0
-        {
-            assert_eq!(end, first, "a writer that has nothing to say");
+
+    // Cyclone DDS 11.0.1 takes a writer for silent when another one of its participant with the
+    // same lease leaves.
+    cell.on_new_hosts(|cell| {
+        let (writer, reader) = cell.matched_pair("automatic", &qos, &qos).unwrap();
+        until("it to be seen alive", || writers_of(&reader) == ONE_ALIVE);
+
+        let observe = || (reader.liveliness().changes, writer.lost_liveliness().total);
+        if let Some(Observed { start, end }) = keep_alive(lease_of(cell), || {}, observe) {
+            let (_, times_lost) = end;
+            if times_lost == 0 {
+                assert_eq!(end, start, "a writer that has nothing to say");
+            }
         }
+
         drop(writer);
-        until("the writer's end", || counts(&reader) == (0, 0));
+        until("the writer's end", || writers_of(&reader) == Writers { alive: 0, silent: 0 });
     });
-    Found::kept()
+    Finding::kept()
 }
 
-/// The writer that is silent for its lease is not alive on either side, its instances end, a weaker
-/// one takes over; until it is asserted.
-pub fn manual_by_topic(c: &Combination<'_>) -> Found {
-    let mut qos = lively(LivelinessKind::ManualByTopic, lease_of(c));
-    if c.is_rustdds() {
-        return refused(c, Policy::Liveliness, &qos, "writer reader");
+/// A writer that is silent for its lease is not alive on either side. Its instances end and a
+/// weaker writer takes over, until it asserts its liveliness again.
+pub fn manual_by_topic(cell: &Combination<'_>) -> Finding {
+    let mut qos = liveliness_qos(LivelinessKind::ManualByTopic, lease_of(cell));
+    if cell.is_rustdds() {
+        return assert_refused(cell, Policy::Liveliness, &qos, BOTH_SIDES);
     }
-    let apart = c.typed || !c.keyed;
-    if apart {
+
+    let has_owners = !cell.key_is_unknown();
+    if has_owners {
         qos.ownership = Ownership::Exclusive;
     }
-    let (writer, reader) =
-        c.matched("manual", &Qos { ownership_strength: 5, ..qos.clone() }, &qos).unwrap();
-    let weak = c.writer("manual", &Qos { ownership_strength: 1, ..qos }).unwrap();
-    weak.meets(1);
-    reader.meets(2);
-    let assert = || {
-        writer.put(1, 1);
+    let (strong, reader) =
+        cell.matched_pair("manual", &Qos { ownership_strength: 5, ..qos.clone() }, &qos).unwrap();
+    let weak = cell.writer("manual", &Qos { ownership_strength: 1, ..qos }).unwrap();
+    weak.wait_for_matches(1);
+    reader.wait_for_matches(2);
+
+    // One writer stays alive by writing, the other by asserting.
+    let renew = || {
+        strong.write(Instance(1), 1);
         weak.assert_liveliness();
     };
-    let see = || (counts(&reader), writer.lost_liveliness().total);
-    let kept_up = keep_up(lease_of(c), assert, see);
-    if let Some([first, end]) = kept_up {
-        assert_eq!(end, ((2, 0), first.1));
+    let observe = || (writers_of(&reader), strong.lost_liveliness().total);
+    let observed = keep_alive(lease_of(cell), renew, observe);
+    let was_in_time = observed.is_some();
+    if let Some(Observed { start: (_, lost_before), end }) = observed {
+        assert_eq!(end, (Writers { alive: 2, silent: 0 }, lost_before));
     }
-    let before = (writer.lost_liveliness().total, reader.liveliness().changes);
-    until("both sides to see it silent", || {
-        weak.assert_liveliness();
-        counts(&reader) == (1, 1) && writer.lost_liveliness().total > before.0
-    });
-    assert!(reader.liveliness().changes > before.1);
-    let mut got = Vec::new();
-    if c.typed && c.keyed {
-        until("the end of the instance", || {
-            weak.assert_liveliness();
-            got.extend(reader.drain());
-            got.last().is_some_and(|it| it.state == InstanceState::Unregistered)
-        });
-        assert_eq!(got.last().map(|it| it.instance), Some(1));
-        let lived = got.iter().rev().skip(1).all(|it| it.state == InstanceState::Alive);
-        assert!(lived || kept_up.is_none());
+
+    wait_until_strong_is_silent(&strong, &weak, &reader);
+    if cell.typed && cell.keyed {
+        assert_instance_ends(&weak, &reader, was_in_time);
     } else {
         reader.drain();
     }
-    weak.put(1, 2);
-    assert_eq!(reader.up_to(2), [2], "the weaker takes over");
+    weak.write(Instance(1), 2);
+    assert_eq!(reader.take_values_up_to(2), [2], "the weaker takes over");
+
+    // The strong writer returns and owns the instance again.
     until("its return", || {
         weak.assert_liveliness();
-        come_back(c, &writer);
-        counts(&reader) == (2, 0)
+        come_back(cell, &strong);
+        writers_of(&reader) == Writers { alive: 2, silent: 0 }
     });
-    if apart {
+    if has_owners {
         until("the stronger to be heard, and the weaker no more", || {
-            writer.put(1, 3);
-            weak.put(1, 4);
-            settle_briefly();
-            reader.drain().iter().map(|it| it.value).eq([3])
+            strong.write(Instance(1), 3);
+            weak.write(Instance(1), 4);
+            let_samples_arrive();
+            reader.drain().iter().map(|change| change.value).eq([3])
         });
     }
     assert_eq!(reader.lost(), 0);
-    found(c)
+    manual_liveliness_finding(cell)
+}
+
+/// Keeps only `weak` alive, until both sides have noticed the silence of `strong`.
+fn wait_until_strong_is_silent(strong: &AnyWriter, weak: &AnyWriter, reader: &AnyReader) {
+    let lost_before = strong.lost_liveliness().total;
+    let changes_before = reader.liveliness().changes;
+    until("both sides to see it silent", || {
+        weak.assert_liveliness();
+        writers_of(reader) == Writers { alive: 1, silent: 1 }
+            && strong.lost_liveliness().total > lost_before
+    });
+    assert!(reader.liveliness().changes > changes_before);
+}
+
+/// Waits for the end of instance 1. It must be the first end, if the owner's writes were in time.
+fn assert_instance_ends(weak: &AnyWriter, reader: &AnyReader, was_in_time: bool) {
+    let mut received = Vec::new();
+    until("the end of the instance", || {
+        weak.assert_liveliness();
+        received.extend(reader.drain());
+        received.last().is_some_and(|change| change.state == InstanceState::Unregistered)
+    });
+
+    assert_eq!(received.last().map(|change| change.instance), Some(1));
+    let lived = received.iter().rev().skip(1).all(|change| change.state == InstanceState::Alive);
+    assert!(lived || !was_in_time);
 }
 
 /// Cyclone DDS takes nothing but a sample for the return of a writer that has fallen silent.
-fn come_back(c: &Combination<'_>, writer: &W) {
-    if c.is_shm() { writer.assert_liveliness() } else { writer.put(1, 9) }
+fn come_back(cell: &Combination<'_>, writer: &AnyWriter) {
+    if cell.is_shm() { writer.assert_liveliness() } else { writer.write(Instance(1), 9) }
 }
 
-fn found(c: &Combination<'_>) -> Found {
-    match c.is_shm() {
-        true => Found::kept(),
-        false => Found::mostly("a writer that fell silent is heard of again with its next sample"),
+fn manual_liveliness_finding(cell: &Combination<'_>) -> Finding {
+    if cell.is_shm() {
+        Finding::kept()
+    } else {
+        Finding::mostly("a writer that fell silent is heard of again with its next sample")
     }
 }
 
-fn settle_briefly() {
-    std::thread::sleep(Span::from_millis(50));
+fn let_samples_arrive() {
+    std::thread::sleep(StdDuration::from_millis(50));
 }
 
-/// One assertion is for all writers of the participant; by the participant itself, or by a write.
-pub fn manual_by_participant(c: &Combination<'_>) -> Found {
-    let qos = lively(LivelinessKind::ManualByParticipant, lease_of(c));
-    if c.is_rustdds() {
-        return refused(c, Policy::Liveliness, &qos, "writer reader");
+/// One assertion covers all writers of the participant. It comes from the participant itself, or
+/// from a write of any of them.
+pub fn manual_by_participant(cell: &Combination<'_>) -> Finding {
+    let qos = liveliness_qos(LivelinessKind::ManualByParticipant, lease_of(cell));
+    if cell.is_rustdds() {
+        return assert_refused(cell, Policy::Liveliness, &qos, BOTH_SIDES);
     }
-    c.alone(|c| {
-        let (quiet, reader) = c.matched("manual", &qos, &qos).unwrap();
-        let (loud, other) = c.matched("other", &qos, &qos).unwrap();
-        let return_both = || {
+
+    cell.on_new_hosts(|cell| {
+        let (quiet, quiet_reader) = cell.matched_pair("manual", &qos, &qos).unwrap();
+        let (loud, loud_reader) = cell.matched_pair("other", &qos, &qos).unwrap();
+        let revive_both = || {
             until("both to be alive", || {
-                if !c.is_shm() {
-                    come_back(c, &quiet);
+                if !cell.is_shm() {
+                    come_back(cell, &quiet);
                 }
-                come_back(c, &loud);
-                counts(&reader) == (1, 0) && counts(&other) == (1, 0)
+                come_back(cell, &loud);
+                writers_of(&quiet_reader) == ONE_ALIVE && writers_of(&loud_reader) == ONE_ALIVE
             });
         };
+
         // To find the second pair can take longer than the lease of the first.
-        return_both();
-        let lost = [&quiet, &loud].map(|writer| writer.lost_liveliness().total);
-        let see = || (counts(&reader), counts(&other), quiet.lost_liveliness().total);
-        let kept_up = |assert: &dyn Fn()| {
-            if let Some([first, end]) = keep_up(lease_of(c), assert, see) {
-                assert_eq!(end, ((1, 0), (1, 0), first.2));
+        revive_both();
+        let quiet_lost = quiet.lost_liveliness().total;
+        let loud_lost = loud.lost_liveliness().total;
+
+        let observe =
+            || (writers_of(&quiet_reader), writers_of(&loud_reader), quiet.lost_liveliness().total);
+        let renewals: [&dyn Fn(); 2] =
+            [&|| cell.assert_liveliness(), &|| loud.write(Instance(0), 1)];
+        for renew in renewals {
+            if let Some(Observed { start: (.., lost_before), end }) =
+                keep_alive(lease_of(cell), renew, observe)
+            {
+                assert_eq!(end, (ONE_ALIVE, ONE_ALIVE, lost_before));
             }
-        };
-        kept_up(&|| c.assert_liveliness());
-        kept_up(&|| loud.put(0, 1));
-        until("both to fall silent", || counts(&reader) == (0, 1) && counts(&other) == (0, 1));
-        until("both to know", || {
-            quiet.lost_liveliness().total > lost[0] && loud.lost_liveliness().total > lost[1]
+        }
+
+        // Nothing renews the lease from here on.
+        until("both to fall silent", || {
+            writers_of(&quiet_reader) == ONE_SILENT && writers_of(&loud_reader) == ONE_SILENT
         });
-        return_both();
+        until("both to know", || {
+            quiet.lost_liveliness().total > quiet_lost && loud.lost_liveliness().total > loud_lost
+        });
+        revive_both();
     });
-    found(c)
+    manual_liveliness_finding(cell)
 }
 
 /// A kind offered must be as strong as the one requested, and the lease no longer.
-pub fn matching(c: &Combination<'_>) -> Found {
-    if c.is_rustdds() {
-        return Found::nothing("only AUTOMATIC liveliness is accepted");
+pub fn matching(cell: &Combination<'_>) -> Finding {
+    if cell.is_rustdds() {
+        return Finding::not_applicable("only AUTOMATIC liveliness is accepted");
     }
-    let of = |kind, secs| {
-        let lease = Duration::from_secs(secs);
-        Qos { liveliness: Liveliness { kind, lease }, ..everything() }
+    let qos = |kind, lease_secs| {
+        let lease = Duration::from_secs(lease_secs);
+        Qos { liveliness: Liveliness { kind, lease }, ..lossless_qos() }
     };
     use LivelinessKind::{Automatic, ManualByParticipant, ManualByTopic};
-    c.alone(|c| {
-        c.fits("stronger", &of(ManualByTopic, 10), &of(Automatic, 10));
-        c.fits("shorter", &of(Automatic, 10), &of(Automatic, 20));
-        c.fits_not("weaker", &of(ManualByParticipant, 10), &of(ManualByTopic, 10));
-        c.fits_not("longer", &of(Automatic, 20), &of(Automatic, 10));
+
+    cell.on_new_hosts(|cell| {
+        cell.assert_compatible("stronger", &qos(ManualByTopic, 10), &qos(Automatic, 10));
+        cell.assert_compatible("shorter", &qos(Automatic, 10), &qos(Automatic, 20));
+        cell.assert_incompatible("weaker", &qos(ManualByParticipant, 10), &qos(ManualByTopic, 10));
+        cell.assert_incompatible("longer", &qos(Automatic, 20), &qos(Automatic, 10));
     });
-    Found::kept()
+    Finding::kept()
 }

@@ -1,4 +1,7 @@
-//! Offered and requested: what does not fit exchanges nothing.
+//! A writer and a reader exchange samples only if the offered QoS satisfies the requested one.
+//!
+//! Each conformance case in this file runs once for each `cell` of the QoS support table (a
+//! transport, typed or raw, keyed or not), and returns how well the policy is supported there.
 
 use tidewire_bus::now_ns;
 use tidewire_qos::policy::{
@@ -6,100 +9,122 @@ use tidewire_qos::policy::{
 };
 use tidewire_qos::{Duration, Qos};
 
-use crate::common::{everything, settle};
-use crate::conformance::cases::Found;
+use crate::common::{lossless_qos, settle};
+use crate::conformance::cases::Finding;
 use crate::conformance::harness::Combination;
 
-/// The stronger side is served by the stronger, the weaker by both.
-fn ordered(c: &Combination<'_>, weak: &Qos, strong: &Qos) -> Found {
-    c.fits("weak/weak", weak, weak);
-    c.fits("strong/strong", strong, strong);
-    c.fits("strong/weak", strong, weak);
-    c.fits_not("weak/strong", weak, strong);
-    Found::kept()
+/// Checks that a `strong` offer serves both requests, and a `weak` offer only the weak one.
+fn check_weak_and_strong(cell: &Combination<'_>, weak: &Qos, strong: &Qos) -> Finding {
+    cell.assert_compatible("weak/weak", weak, weak);
+    cell.assert_compatible("strong/strong", strong, strong);
+    cell.assert_compatible("strong/weak", strong, weak);
+    cell.assert_incompatible("weak/strong", weak, strong);
+    Finding::kept()
 }
 
-pub fn reliability(c: &Combination<'_>) -> Found {
-    let strong = everything();
-    ordered(c, &Qos { reliability: Reliability::BestEffort, ..strong.clone() }, &strong)
+pub fn reliability(cell: &Combination<'_>) -> Finding {
+    let strong = lossless_qos();
+    check_weak_and_strong(
+        cell,
+        &Qos { reliability: Reliability::BestEffort, ..strong.clone() },
+        &strong,
+    )
 }
 
-pub fn durability(c: &Combination<'_>) -> Found {
-    let weak = everything();
-    ordered(c, &weak, &Qos { durability: Durability::TransientLocal, ..weak.clone() })
+pub fn durability(cell: &Combination<'_>) -> Finding {
+    let weak = lossless_qos();
+    check_weak_and_strong(
+        cell,
+        &weak,
+        &Qos { durability: Durability::TransientLocal, ..weak.clone() },
+    )
 }
 
-pub fn destination_order(c: &Combination<'_>) -> Found {
-    if !c.typed && c.keyed {
-        return Found::nothing("a reader that does not know the key cannot order by source time");
+pub fn destination_order(cell: &Combination<'_>) -> Finding {
+    if cell.key_is_unknown() {
+        return Finding::not_applicable(
+            "a reader that does not know the key cannot order by source time",
+        );
     }
-    let weak = everything();
+    let weak = lossless_qos();
     let order = DestinationOrder::BySourceTimestamp;
-    ordered(c, &weak, &Qos { destination_order: order, ..weak.clone() })
+    check_weak_and_strong(cell, &weak, &Qos { destination_order: order, ..weak.clone() })
 }
 
 /// Both sides must have the same kind.
-pub fn ownership(c: &Combination<'_>) -> Found {
-    let exclusive = Qos { ownership: Ownership::Exclusive, ..everything() };
-    if !c.typed && c.keyed {
-        return Found::nothing("a reader that does not know the key cannot tell owners apart");
+pub fn ownership(cell: &Combination<'_>) -> Finding {
+    let exclusive = Qos { ownership: Ownership::Exclusive, ..lossless_qos() };
+    if cell.key_is_unknown() {
+        return Finding::not_applicable(
+            "a reader that does not know the key cannot tell owners apart",
+        );
     }
-    c.fits("exclusive/exclusive", &exclusive, &exclusive);
-    c.fits_not("shared/exclusive", &everything(), &exclusive);
-    c.fits_not("exclusive/shared", &exclusive, &everything());
-    Found::kept()
+
+    cell.assert_compatible("exclusive/exclusive", &exclusive, &exclusive);
+    cell.assert_incompatible("shared/exclusive", &lossless_qos(), &exclusive);
+    cell.assert_incompatible("exclusive/shared", &exclusive, &lossless_qos());
+    Finding::kept()
 }
 
-pub fn presentation(c: &Combination<'_>) -> Found {
-    let weak = everything();
+pub fn presentation(cell: &Combination<'_>) -> Finding {
+    let weak = lossless_qos();
     let mut strong = weak.clone();
     strong.presentation.access_scope = AccessScope::Topic;
-    ordered(c, &weak, &strong)
+    check_weak_and_strong(cell, &weak, &strong)
 }
 
-pub fn deadline(c: &Combination<'_>) -> Found {
-    if !c.typed && c.keyed {
-        return Found::nothing("a reader that does not know the key cannot watch instances");
+pub fn deadline(cell: &Combination<'_>) -> Finding {
+    if cell.key_is_unknown() {
+        return Finding::not_applicable(
+            "a reader that does not know the key cannot watch instances",
+        );
     }
-    let within = |secs| Qos { deadline: Duration::from_secs(secs), ..everything() };
-    ordered(c, &within(20), &within(10))
+    let within = |secs| Qos { deadline: Duration::from_secs(secs), ..lossless_qos() };
+    check_weak_and_strong(cell, &within(20), &within(10))
 }
 
-pub fn latency_budget(c: &Combination<'_>) -> Found {
-    let budget = |ms| Qos { latency_budget: Duration::from_millis(ms), ..everything() };
-    ordered(c, &budget(20), &budget(10));
-    match c.is_cyclone() {
-        true => {
-            Found::hint("matched; small samples may share packets, for up to half of it or 50 ms")
-        }
-        false => Found::hint("matched; nothing is delayed on purpose"),
+pub fn latency_budget(cell: &Combination<'_>) -> Finding {
+    let budget = |ms| Qos { latency_budget: Duration::from_millis(ms), ..lossless_qos() };
+    check_weak_and_strong(cell, &budget(20), &budget(10));
+    if cell.is_cyclone() {
+        Finding::hint("matched; small samples may share packets, for up to half of it or 50 ms")
+    } else {
+        Finding::hint("matched; nothing is delayed on purpose")
     }
 }
 
-pub fn data_representation(c: &Combination<'_>) -> Found {
-    let speaks =
-        |what: &[DataRepresentation]| Qos { data_representation: what.into(), ..everything() };
-    let (one, two) = ([DataRepresentation::Xcdr1], [DataRepresentation::Xcdr2]);
+pub fn data_representation(cell: &Combination<'_>) -> Finding {
+    let qos_with = |representations: &[DataRepresentation]| Qos {
+        data_representation: representations.into(),
+        ..lossless_qos()
+    };
+    let xcdr1 = [DataRepresentation::Xcdr1];
+    let xcdr2 = [DataRepresentation::Xcdr2];
     let both = [DataRepresentation::Xcdr1, DataRepresentation::Xcdr2];
-    c.fits("1/1", &speaks(&one), &speaks(&one));
-    c.fits("2/both", &speaks(&two), &speaks(&both));
-    c.fits("2/unsaid", &speaks(&two), &speaks(&[]));
-    c.fits_not("1/2", &speaks(&one), &speaks(&two));
-    Found::kept()
+
+    cell.assert_compatible("1/1", &qos_with(&xcdr1), &qos_with(&xcdr1));
+    cell.assert_compatible("2/both", &qos_with(&xcdr2), &qos_with(&both));
+    cell.assert_compatible("2/unsaid", &qos_with(&xcdr2), &qos_with(&[]));
+    cell.assert_incompatible("1/2", &qos_with(&xcdr1), &qos_with(&xcdr2));
+    Finding::kept()
 }
 
-pub fn type_name(c: &Combination<'_>) -> Found {
-    let reader = c.reader("types", &everything()).unwrap();
-    let witness = c.foreign_reader("types");
-    let foreign = c.foreign_writer("types");
+/// A writer of another type name serves a witness of that type, and not our reader.
+pub fn type_name(cell: &Combination<'_>) -> Finding {
+    let reader = cell.reader("types", &lossless_qos()).unwrap();
+    let witness = cell.foreign_reader("types");
+    let foreign = cell.foreign_writer("types");
+
     crate::common::until("the other type's reader", || {
         foreign.write(&[0, 1, 0, 0, 1, 0, 0, 0], now_ns(), None).unwrap();
         witness.take().unwrap().is_some()
     });
     settle();
+
     assert_eq!(reader.drain(), [], "a sample of another type");
-    match c.is_cyclone() && c.typed {
-        true => Found::mostly("against endpoints that announce a type; others by type name alone"),
-        false => Found::hint("by type name alone: structures are not compared"),
+    if cell.is_cyclone() && cell.typed {
+        Finding::mostly("against endpoints that announce a type; others by type name alone")
+    } else {
+        Finding::hint("by type name alone: structures are not compared")
     }
 }

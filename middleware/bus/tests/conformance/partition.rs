@@ -1,56 +1,69 @@
 //! Which endpoints share a partition (DDS 1.4, 2.2.3.13).
+//!
+//! Each conformance case in this file runs once for each `cell` of the QoS support table (a
+//! transport, typed or raw, keyed or not), and returns how well the policy is supported there.
 
 use tidewire_qos::Qos;
 use tidewire_qos::policy::Policy;
 
-use crate::common::{everything, settle};
-use crate::conformance::cases::Found;
-use crate::conformance::harness::Combination;
-use crate::conformance::refusals::refused;
+use crate::common::{lossless_qos, settle};
+use crate::conformance::cases::Finding;
+use crate::conformance::harness::{Combination, Instance};
+use crate::conformance::refusals::{BOTH_SIDES, assert_refused};
 
-fn within(names: &[&str]) -> Qos {
+fn partitions(names: &[&str]) -> Qos {
     let partition = names.iter().map(|name| (*name).to_owned()).collect();
-    Qos { partition, ..everything() }
+    Qos { partition, ..lossless_qos() }
 }
 
 /// One name in common is enough; none at all is the name "".
-pub fn names(c: &Combination<'_>) -> Found {
-    if c.is_rustdds() {
-        return refused(c, Policy::Partition, &within(&["east"]), "writer reader");
+pub fn names(cell: &Combination<'_>) -> Finding {
+    if cell.is_rustdds() {
+        return assert_refused(cell, Policy::Partition, &partitions(&["east"]), BOTH_SIDES);
     }
-    c.fits("one", &within(&["east"]), &within(&["east"]));
-    c.fits("common", &within(&["north", "east"]), &within(&["east", "south"]));
-    c.fits("default", &within(&[]), &within(&[""]));
-    c.fits_not("other", &within(&["east"]), &within(&["west"]));
-    c.fits_not("named/default", &within(&["east"]), &within(&[]));
-    c.fits_not("default/named", &within(&[]), &within(&["east"]));
-    Found::kept()
+
+    cell.assert_compatible("one", &partitions(&["east"]), &partitions(&["east"]));
+    cell.assert_compatible(
+        "common",
+        &partitions(&["north", "east"]),
+        &partitions(&["east", "south"]),
+    );
+    cell.assert_compatible("default", &partitions(&[]), &partitions(&[""]));
+
+    cell.assert_incompatible("other", &partitions(&["east"]), &partitions(&["west"]));
+    cell.assert_incompatible("named/default", &partitions(&["east"]), &partitions(&[]));
+    cell.assert_incompatible("default/named", &partitions(&[]), &partitions(&["east"]));
+    Finding::kept()
 }
 
 /// Patterns match names, but not each other.
-pub fn patterns(c: &Combination<'_>) -> Found {
-    if c.is_rustdds() {
-        return refused(c, Policy::Partition, &within(&["ea*"]), "writer reader");
+pub fn patterns(cell: &Combination<'_>) -> Finding {
+    if cell.is_rustdds() {
+        return assert_refused(cell, Policy::Partition, &partitions(&["ea*"]), BOTH_SIDES);
     }
-    c.fits("reads", &within(&["plant/east"]), &within(&["plant/*"]));
-    c.fits("writes", &within(&["plant/eas?"]), &within(&["plant/east"]));
-    c.fits("default", &within(&[]), &within(&["*"]));
-    c.fits_not("other", &within(&["east"]), &within(&["w*"]));
-    let reader = c.reader("each other", &within(&["e*"])).unwrap();
-    let witness = c.reader("each other", &within(&["east"])).unwrap();
-    let writer = c.writer("each other", &within(&["e*"])).unwrap();
-    writer.meets(1);
-    witness.meets(1);
+
+    cell.assert_compatible("reads", &partitions(&["plant/east"]), &partitions(&["plant/*"]));
+    cell.assert_compatible("writes", &partitions(&["plant/eas?"]), &partitions(&["plant/east"]));
+    cell.assert_compatible("default", &partitions(&[]), &partitions(&["*"]));
+    cell.assert_incompatible("other", &partitions(&["east"]), &partitions(&["w*"]));
+
+    // Two equal patterns do not match. The witness, with a name, shows that the sample was sent.
+    let reader = cell.reader("each other", &partitions(&["e*"])).unwrap();
+    let witness = cell.reader("each other", &partitions(&["east"])).unwrap();
+    let writer = cell.writer("each other", &partitions(&["e*"])).unwrap();
+    writer.wait_for_matches(1);
+    witness.wait_for_matches(1);
     settle();
-    writer.put(0, 7);
-    assert_eq!(witness.up_to(7), [7]);
+    writer.write(Instance(0), 7);
+    assert_eq!(witness.take_values_up_to(7), [7]);
     settle();
-    assert_eq!((reader.drain(), reader.writers()), (vec![], 0));
-    if c.is_shm() {
-        c.fits("set", &within(&["east1"]), &within(&["east[12]"]));
-        Found::kept()
+    assert_eq!((reader.drain(), reader.matched_writers()), (vec![], 0));
+
+    if cell.is_shm() {
+        cell.assert_compatible("set", &partitions(&["east1"]), &partitions(&["east[12]"]));
+        Finding::kept()
     } else {
-        refused(c, Policy::Partition, &within(&["east[12]"]), "writer reader");
-        Found::mostly("`*` and `?`; patterns with `[` are refused")
+        assert_refused(cell, Policy::Partition, &partitions(&["east[12]"]), BOTH_SIDES);
+        Finding::mostly("`*` and `?`; patterns with `[` are refused")
     }
 }

@@ -1,4 +1,7 @@
-//! Typed and raw endpoints behind one interface, with the participants that tests run on.
+//! Runs a test of cached readers on every transport, typed and raw, keyed and unkeyed.
+//!
+//! A cached reader keeps samples with their DDS states until they are taken. Keyed topics carry a
+//! number as a `Temperature`, unkeyed ones as a `Block64`, and [`Seen`] hides the difference.
 
 use bytes::Bytes;
 use tidewire_bus::{
@@ -10,8 +13,12 @@ use tidewire_qos::Qos;
 use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
-use crate::common::{BOTH, DDS, SHM, TIMEOUT, pair};
-pub use crate::entities::writing::{W, block, temperature};
+pub use crate::common::writing::{AnyWriter, Ending, Instance, block, temperature};
+use crate::common::writing::{block_value, instance_number};
+use crate::common::{BOTH, DDS, SHM, TIMEOUT, participant_pair};
+
+/// A limit for reads and takes that is above the number of samples that they find.
+pub const MAX_SAMPLES: usize = 9;
 
 /// Two participants, and the kind of endpoints they get.
 pub struct Fixture {
@@ -23,18 +30,19 @@ pub struct Fixture {
 }
 
 /// Runs a test on shared memory, on DDS and on both.
-pub fn on_all(mut run: impl FnMut(&Participant, &Participant, Transports)) {
+pub fn on_each_transport(mut run: impl FnMut(&Participant, &Participant, Transports)) {
     for transports in [SHM, DDS, BOTH] {
-        let (a, b) = pair(transports);
-        run(&a, &b, transports);
+        let (publisher, subscriber) = participant_pair(transports);
+        run(&publisher, &subscriber, transports);
     }
 }
 
-/// As [`on_all`], with each kind of endpoint.
-pub fn of_all_kinds(run: impl Fn(&Fixture)) {
-    on_all(|writing, reading, transports| {
+/// Runs a test on each transport with each kind of endpoint.
+pub fn with_each_endpoint_kind(run: impl Fn(&Fixture)) {
+    on_each_transport(|writing, reading, transports| {
         for (typed, keyed) in [(true, true), (true, false), (false, true), (false, false)] {
-            let (writing, reading) = (writing.clone(), reading.clone());
+            let writing = writing.clone();
+            let reading = reading.clone();
             run(&Fixture { writing, reading, transports, typed, keyed });
         }
     });
@@ -47,46 +55,58 @@ impl Fixture {
         RawTopic::new(name, ty, self.keyed)
     }
 
-    pub fn writer(&self, name: &str, qos: &Qos) -> W {
+    pub fn writer(&self, name: &str, qos: &Qos) -> AnyWriter {
         let topic = self.topic(name);
         match (self.typed, self.keyed) {
-            (true, true) => W::Keyed(self.writing.writer(&topic.name, qos).unwrap()),
-            (true, false) => W::Plain(self.writing.writer(&topic.name, qos).unwrap()),
-            (false, keyed) => W::Raw(self.writing.raw_writer(&topic, qos).unwrap(), keyed),
+            (true, true) => AnyWriter::Keyed(self.writing.writer(&topic.name, qos).unwrap()),
+            (true, false) => AnyWriter::Unkeyed(self.writing.writer(&topic.name, qos).unwrap()),
+            (false, keyed) => {
+                AnyWriter::Raw { writer: self.writing.raw_writer(&topic, qos).unwrap(), keyed }
+            }
         }
     }
 
-    pub fn reader(&self, name: &str, qos: &Qos) -> Result<R, BusError> {
+    pub fn reader(&self, name: &str, qos: &Qos) -> Result<AnyCachedReader, BusError> {
         let topic = self.topic(name);
         Ok(match (self.typed, self.keyed) {
-            (true, true) => R::Keyed(self.reading.cached_reader(&topic.name, qos)?),
-            (true, false) => R::Plain(self.reading.cached_reader(&topic.name, qos)?),
+            (true, true) => AnyCachedReader::Keyed(self.reading.cached_reader(&topic.name, qos)?),
+            (true, false) => {
+                AnyCachedReader::Unkeyed(self.reading.cached_reader(&topic.name, qos)?)
+            }
             (false, keyed) => {
                 let ty = keyed.then(Temperature::descriptor);
-                R::Raw(self.reading.raw_cached_reader(&topic, ty.as_ref(), qos)?, keyed)
+                AnyCachedReader::Raw {
+                    reader: self.reading.raw_cached_reader(&topic, ty.as_ref(), qos)?,
+                    keyed,
+                }
             }
         })
     }
 
     /// A writer and a reader that have met.
-    pub fn matched(&self, name: &str, offered: &Qos, requested: &Qos) -> (W, R) {
+    pub fn matched_pair(
+        &self,
+        name: &str,
+        offered: &Qos,
+        requested: &Qos,
+    ) -> (AnyWriter, AnyCachedReader) {
         let reader = self.reader(name, requested).unwrap();
         let writer = self.writer(name, offered);
-        writer.meets(1);
-        reader.meets(1);
+        writer.wait_for_matches(1);
+        reader.wait_for_matches(1);
         (writer, reader)
     }
 
     /// The handle of an instance: topics without a key have one.
-    pub fn handle(&self, instance: u8) -> KeyHash {
+    pub fn handle(&self, instance: Instance) -> KeyHash {
         if self.keyed { temperature(instance, 0).key_hash() } else { KeyHash::default() }
     }
 }
 
-pub enum R {
+pub enum AnyCachedReader {
     Keyed(CachedReader<Temperature>),
-    Plain(CachedReader<Block64>),
-    Raw(RawCachedReader, bool),
+    Unkeyed(CachedReader<Block64>),
+    Raw { reader: RawCachedReader, keyed: bool },
 }
 
 /// What the tests look at of a sample.
@@ -99,104 +119,92 @@ pub struct Seen {
     pub states: SampleStates,
 }
 
-fn number(block: &Block64) -> u32 {
-    u32::from_le_bytes(block.data[..4].try_into().unwrap())
-}
-
-fn instance(of: &Temperature) -> u8 {
-    of.point[1..].parse().unwrap()
-}
-
-fn seen<D>(sample: CachedSample<D>, value: impl Fn(&D) -> u32, key: impl Fn(&D) -> u8) -> Seen {
-    Seen {
-        value: sample.data.as_ref().map(value),
-        key: sample.key.as_ref().map(key),
+/// Reduces samples to what the tests look at, given how to read a value and a key from their data.
+fn summarise<D>(
+    samples: Result<Vec<CachedSample<D>>, ReadError>,
+    value_of: fn(&D) -> u32,
+    key_of: fn(&D) -> u8,
+) -> ReadResult {
+    let seen = samples?.into_iter().map(|sample| Seen {
+        value: sample.data.as_ref().map(value_of),
+        key: sample.key.as_ref().map(key_of),
         info: sample.info,
         states: sample.states,
-    }
+    });
+    Ok(seen.collect())
 }
 
-/// Calls a method of whichever reader it is, and shows what it gives.
-macro_rules! of_each {
-    ($on:expr, $reader:ident => $read:expr) => {
-        match $on {
-            R::Keyed($reader) => $read.map(|all| {
-                let celsius = |t: &Temperature| t.celsius as u32;
-                all.into_iter().map(|s| seen(s, celsius, instance)).collect()
-            }),
-            R::Plain($reader) => {
-                $read.map(|all| all.into_iter().map(|s| seen(s, number, |_| 0)).collect())
+/// Evaluates a read or a take on whichever reader it is, and summarises the samples.
+macro_rules! read_any {
+    ($any:expr, $reader:ident => $read:expr) => {
+        match $any {
+            AnyCachedReader::Keyed($reader) => {
+                summarise($read, |data| data.celsius as u32, instance_number)
             }
-            R::Raw($reader, true) => $read.map(|all| {
-                let celsius =
-                    |payload: &Bytes| Temperature::decode(payload).unwrap().celsius as u32;
-                let key = |payload: &Bytes| instance(&Temperature::decode_key(payload).unwrap());
-                all.into_iter().map(|s| seen(s, celsius, key)).collect()
-            }),
-            R::Raw($reader, false) => $read.map(|all| {
-                let of = |payload: &Bytes| number(&Block64::decode(payload).unwrap());
-                all.into_iter().map(|s| seen(s, of, |_| 0)).collect()
-            }),
+            AnyCachedReader::Unkeyed($reader) => summarise($read, block_value, |_| 0),
+            AnyCachedReader::Raw { reader: $reader, keyed: true } => summarise(
+                $read,
+                |payload: &Bytes| Temperature::decode(payload).unwrap().celsius as u32,
+                |key| instance_number(&Temperature::decode_key(key).unwrap()),
+            ),
+            AnyCachedReader::Raw { reader: $reader, keyed: false } => {
+                summarise($read, |payload| block_value(&Block64::decode(payload).unwrap()), |_| 0)
+            }
         }
     };
 }
 
-/// Runs the same on each kind of reader.
-macro_rules! each {
+/// Evaluates an expression on whichever reader it is.
+macro_rules! with_reader {
     ($on:expr, $reader:ident => $run:expr) => {
         match $on {
-            R::Keyed($reader) => $run,
-            R::Plain($reader) => $run,
-            R::Raw($reader, _) => $run,
+            AnyCachedReader::Keyed($reader) => $run,
+            AnyCachedReader::Unkeyed($reader) => $run,
+            AnyCachedReader::Raw { reader: $reader, .. } => $run,
         }
     };
 }
 
-type Read = Result<Vec<Seen>, ReadError>;
+type ReadResult = Result<Vec<Seen>, ReadError>;
 
-impl R {
+impl AnyCachedReader {
     pub fn read(&self, states: States) -> Vec<Seen> {
-        let read: Read = of_each!(self, reader => reader.read(usize::MAX, states));
-        read.unwrap()
+        read_any!(self, reader => reader.read(usize::MAX, states)).unwrap()
     }
 
     pub fn take(&self, states: States) -> Vec<Seen> {
-        let taken: Read = of_each!(self, reader => reader.take(usize::MAX, states));
-        taken.unwrap()
+        read_any!(self, reader => reader.take(usize::MAX, states)).unwrap()
     }
 
     pub fn take_some(&self, max: usize) -> Vec<Seen> {
-        let taken: Read = of_each!(self, reader => reader.take(max, States::ANY));
-        taken.unwrap()
+        read_any!(self, reader => reader.take(max, States::ANY)).unwrap()
     }
 
-    pub fn read_instance(&self, handle: KeyHash) -> Read {
-        of_each!(self, reader => reader.read_instance(handle, usize::MAX, States::ANY))
+    pub fn read_instance(&self, handle: KeyHash) -> ReadResult {
+        read_any!(self, reader => reader.read_instance(handle, usize::MAX, States::ANY))
     }
 
-    pub fn take_instance(&self, handle: KeyHash) -> Read {
-        of_each!(self, reader => reader.take_instance(handle, usize::MAX, States::ANY))
+    pub fn take_instance(&self, handle: KeyHash) -> ReadResult {
+        read_any!(self, reader => reader.take_instance(handle, usize::MAX, States::ANY))
     }
 
     pub fn read_next_instance(&self, previous: Option<KeyHash>) -> Vec<Seen> {
-        let read: Read =
-            of_each!(self, reader => reader.read_next_instance(previous, usize::MAX, States::ANY));
-        read.unwrap()
+        read_any!(self, reader => reader.read_next_instance(previous, usize::MAX, States::ANY))
+            .unwrap()
     }
 
     pub fn take_next_instance(&self, previous: Option<KeyHash>) -> Vec<Seen> {
-        let taken: Read =
-            of_each!(self, reader => reader.take_next_instance(previous, usize::MAX, States::ANY));
-        taken.unwrap()
+        read_any!(self, reader => reader.take_next_instance(previous, usize::MAX, States::ANY))
+            .unwrap()
     }
 
     /// The handle of an instance, if it is known.
-    pub fn lookup(&self, instance: u8) -> Option<KeyHash> {
+    pub fn lookup(&self, instance: Instance) -> Option<KeyHash> {
         let value = temperature(instance, 0);
         match self {
             Self::Keyed(reader) => reader.lookup_instance(&value),
-            Self::Plain(reader) => reader.lookup_instance(&block(0)),
-            Self::Raw(reader, _) => {
+            Self::Unkeyed(reader) => reader.lookup_instance(&block(0)),
+            Self::Raw { reader, .. } => {
                 let mut key = Vec::new();
                 value.encode_key(Encoding::default(), &mut key);
                 reader.lookup_instance(&key)
@@ -208,28 +216,43 @@ impl R {
     /// The number of the instance with this handle, by its key.
     pub fn key_value(&self, handle: KeyHash) -> Option<u8> {
         match self {
-            Self::Keyed(reader) => reader.key_value(handle).unwrap().as_ref().map(instance),
-            Self::Plain(reader) => reader.key_value(handle).unwrap().map(|_| unreachable!()),
-            Self::Raw(reader, _) => {
+            Self::Keyed(reader) => reader.key_value(handle).unwrap().as_ref().map(instance_number),
+            Self::Unkeyed(reader) => reader.key_value(handle).unwrap().map(|_| unreachable!()),
+            Self::Raw { reader, .. } => {
                 let key = reader.key_value(handle).unwrap();
-                key.map(|key| instance(&Temperature::decode_key(&key).unwrap()))
+                key.map(|key| instance_number(&Temperature::decode_key(&key).unwrap()))
             }
         }
     }
 
+    /// Reads all samples and returns their values. They stay in the cache.
+    pub fn read_values(&self) -> Vec<u32> {
+        values(&self.read(States::ANY))
+    }
+
+    /// Reads the samples of instances that are not alive, and returns whether there are any.
+    pub fn has_ended_instance(&self) -> bool {
+        !self.read(States::NOT_ALIVE).is_empty()
+    }
+
+    pub fn matched_writers(&self) -> u64 {
+        with_reader!(self, reader => reader.subscription_matched().current)
+    }
+
     pub fn rejected(&self) -> SampleRejected {
-        each!(self, reader => reader.sample_rejected())
+        with_reader!(self, reader => reader.sample_rejected())
     }
 
     pub fn lost(&self) -> u64 {
-        each!(self, reader => reader.lost())
+        with_reader!(self, reader => reader.lost())
     }
 
-    pub fn meets(&self, writers: usize) {
-        each!(self, reader => reader.wait_for_writers(writers, TIMEOUT)).unwrap();
+    pub fn wait_for_matches(&self, writers: usize) {
+        with_reader!(self, reader => reader.wait_for_writers(writers, TIMEOUT)).unwrap();
     }
 }
 
+/// The values of these samples, without the ends of instances.
 pub fn values(seen: &[Seen]) -> Vec<u32> {
     seen.iter().filter_map(|seen| seen.value).collect()
 }

@@ -1,7 +1,5 @@
-//! Reading with states, statuses and wait sets, on every transport, typed and raw, with and without a
-//! key.
-
-use crate::common::writing;
+//! Reading with states, statuses and wait sets, on every transport, typed and raw, with and without
+//! a key.
 
 mod harness;
 mod killed;

@@ -1,4 +1,7 @@
-//! Typed and raw endpoints behind one interface, with the participants that tests run on.
+//! The fixture of the conformance suite. A [`Combination`] is one cell of the support table, and
+//! makes the endpoints of its kind on a pair of [`Hosts`].
+//!
+//! Keyed topics carry a number as a `Temperature`, and unkeyed ones as a `Block64`.
 
 mod reader;
 mod writer;
@@ -14,14 +17,15 @@ use tidewire_qos::support::{Entry, Support};
 use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
-pub use crate::conformance::writing::W;
-pub use reader::{R, instance};
+pub use crate::common::writing::{AnyWriter, Ending, Instance};
+pub use reader::{AnyReader, key_hash_of};
 
-use crate::common::{DDS, SHM, everything, pair, settle, until};
+use crate::common::{DDS, SHM, lossless_qos, participant_pair, settle, until};
 use crate::conformance::cases::Case;
 
 /// Two participants of one domain.
 pub struct Hosts {
+    /// The name in the support table: `shm`, or that of a DDS backend.
     pub transport: String,
     transports: Transports,
     writing: Participant,
@@ -34,17 +38,18 @@ impl Hosts {
     }
 
     fn with(transport: &str, transports: Transports) -> Self {
-        let (writing, reading) = pair(transports);
+        let (writing, reading) = participant_pair(transports);
         Self { transport: transport.to_owned(), transports, writing, reading }
     }
 
-    /// Others in a domain of their own, who find durability services: by DDS, whatever carries samples.
-    pub fn discovering(c: &Combination<'_>) -> Self {
-        Self::with(&c.hosts.transport, Transports { shm: c.is_shm(), ..DDS })
+    /// Hosts in a new domain that have DDS beside the cell's transport, because durability services
+    /// are discovered by DDS alone.
+    pub fn with_dds_discovery(cell: &Combination<'_>) -> Self {
+        Self::with(&cell.hosts.transport, Transports { shm: cell.is_shm(), ..DDS })
     }
 
     /// One more participant beside the two.
-    pub fn another(&self, name: &str) -> Participant {
+    pub fn join_another(&self, name: &str) -> Participant {
         let builder = Participant::builder().domain(self.writing.domain()).name(name);
         builder.transports(self.transports).build().unwrap()
     }
@@ -56,24 +61,28 @@ pub struct Combination<'hosts> {
     hosts: &'hosts Hosts,
     pub typed: bool,
     pub keyed: bool,
-    topic: (&'static str, &'static str),
+    /// The policy and the value of the running case, which keep its topics apart from others.
+    policy: &'static str,
+    value: &'static str,
 }
 
 impl<'hosts> Combination<'hosts> {
     pub fn all(hosts: &'hosts Hosts) -> impl Iterator<Item = Self> {
         [(true, true), (true, false), (false, true), (false, false)]
             .into_iter()
-            .map(move |(typed, keyed)| Self { hosts, typed, keyed, topic: ("", "") })
+            .map(move |(typed, keyed)| Self { hosts, typed, keyed, policy: "", value: "" })
     }
 
-    /// The same on other participants.
+    /// The same cell on other participants.
     pub fn on<'others>(&self, hosts: &'others Hosts) -> Combination<'others> {
-        Combination { hosts, typed: self.typed, keyed: self.keyed, topic: self.topic }
+        let Self { typed, keyed, policy, value, .. } = *self;
+        Combination { hosts, typed, keyed, policy, value }
     }
 
-    /// With topic names of the case's own.
-    pub fn about(mut self, case: &'static Case) -> Self {
-        self.topic = (case.policy.name(), case.value);
+    /// The same cell with topic names that only `case` uses.
+    pub fn for_case(mut self, case: &'static Case) -> Self {
+        self.policy = case.policy.name();
+        self.value = case.value;
         self
     }
 
@@ -93,6 +102,11 @@ impl<'hosts> Combination<'hosts> {
         &self.hosts.reading
     }
 
+    /// Whether the topic has a key that the reader cannot find, because it does not know the type.
+    pub fn key_is_unknown(&self) -> bool {
+        self.keyed && !self.typed
+    }
+
     pub fn is_cyclone(&self) -> bool {
         self.hosts.transport == "cyclone"
     }
@@ -105,11 +119,10 @@ impl<'hosts> Combination<'hosts> {
         self.hosts.transport == Backend::RustDds.name()
     }
 
-    /// On its own participants, which no other test asserts.
-    pub fn alone(&self, run: impl FnOnce(&Combination<'_>)) {
+    /// Runs on new participants, whose liveliness no other case asserts.
+    pub fn on_new_hosts(&self, run: impl FnOnce(&Combination<'_>)) {
         let hosts = Hosts::new(&self.hosts.transport);
-        let Self { typed, keyed, topic, .. } = *self;
-        run(&Combination { hosts: &hosts, typed, keyed, topic });
+        run(&self.on(&hosts));
     }
 
     /// Asserts the liveliness of the participant that writes.
@@ -120,43 +133,48 @@ impl<'hosts> Combination<'hosts> {
     /// The policies of the topic's writer as the reading side sees them, and of its reader as the
     /// writing side does.
     pub fn announced(&self, name: &str) -> (Qos, Qos) {
-        let (topic, mut seen) = (self.topic(name), (None, None));
-        let find = |host: &Participant| host.topics().into_iter().find(|t| t.name == topic);
-        let theirs = |all: Vec<EndpointInfo>| all.into_iter().find(|e| !e.own).map(|e| e.qos);
+        let name = self.topic(name);
+        let find = |host: &Participant| host.topics().into_iter().find(|topic| topic.name == name);
+        let mut offered = None;
+        let mut requested = None;
         until("discovery of both", || {
-            seen.0 = find(&self.hosts.reading).and_then(|topic| theirs(topic.writers));
-            seen.1 = find(&self.hosts.writing).and_then(|topic| theirs(topic.readers));
-            seen.0.is_some() && seen.1.is_some()
+            offered = find(&self.hosts.reading).and_then(|topic| remote_qos(topic.writers));
+            requested = find(&self.hosts.writing).and_then(|topic| remote_qos(topic.readers));
+            offered.is_some() && requested.is_some()
         });
-        (seen.0.unwrap(), seen.1.unwrap())
+        (offered.unwrap(), requested.unwrap())
     }
 
     fn topic(&self, name: &str) -> String {
-        let (policy, value) = self.topic;
+        let Self { policy, value, .. } = self;
         // Cyclone DDS takes no spaces in topic names.
         format!("{policy}/{value}/{}/{}/{name}", self.typed, self.keyed).replace(' ', "_")
     }
 
-    pub fn raw(&self, name: &str) -> RawTopic {
+    pub fn raw_topic(&self, name: &str) -> RawTopic {
         let type_name = if self.keyed { Temperature::TYPE_NAME } else { Block64::TYPE_NAME };
         RawTopic::new(self.topic(name), type_name, self.keyed)
     }
 
-    pub fn writer(&self, name: &str, qos: &Qos) -> Result<W, BusError> {
+    pub fn writer(&self, name: &str, qos: &Qos) -> Result<AnyWriter, BusError> {
         let bus = &self.hosts.writing;
         Ok(match (self.typed, self.keyed) {
-            (true, true) => W::Keyed(bus.writer(&self.topic(name), qos)?),
-            (true, false) => W::Plain(bus.writer(&self.topic(name), qos)?),
-            (false, keyed) => W::Raw(bus.raw_writer(&self.raw(name), qos)?, keyed),
+            (true, true) => AnyWriter::Keyed(bus.writer(&self.topic(name), qos)?),
+            (true, false) => AnyWriter::Unkeyed(bus.writer(&self.topic(name), qos)?),
+            (false, keyed) => {
+                AnyWriter::Raw { writer: bus.raw_writer(&self.raw_topic(name), qos)?, keyed }
+            }
         })
     }
 
-    pub fn reader(&self, name: &str, qos: &Qos) -> Result<R, BusError> {
+    pub fn reader(&self, name: &str, qos: &Qos) -> Result<AnyReader, BusError> {
         let bus = &self.hosts.reading;
         Ok(match (self.typed, self.keyed) {
-            (true, true) => R::Keyed(bus.reader(&self.topic(name), qos)?),
-            (true, false) => R::Plain(bus.reader(&self.topic(name), qos)?),
-            (false, keyed) => R::Raw(bus.raw_reader(&self.raw(name), qos)?, keyed),
+            (true, true) => AnyReader::Keyed(bus.reader(&self.topic(name), qos)?),
+            (true, false) => AnyReader::Unkeyed(bus.reader(&self.topic(name), qos)?),
+            (false, keyed) => {
+                AnyReader::Raw { reader: bus.raw_reader(&self.raw_topic(name), qos)?, keyed }
+            }
         })
     }
 
@@ -166,47 +184,60 @@ impl<'hosts> Combination<'hosts> {
     }
 
     pub fn foreign_writer(&self, name: &str) -> RawWriter {
-        self.hosts.writing.raw_writer(&self.other_type(name), &everything()).unwrap()
+        self.hosts.writing.raw_writer(&self.other_type(name), &lossless_qos()).unwrap()
     }
 
     pub fn foreign_reader(&self, name: &str) -> RawReader {
-        self.hosts.reading.raw_reader(&self.other_type(name), &everything()).unwrap()
+        self.hosts.reading.raw_reader(&self.other_type(name), &lossless_qos()).unwrap()
     }
 
     /// A writer and a reader that have met.
-    pub fn matched(&self, name: &str, offered: &Qos, requested: &Qos) -> Result<(W, R), BusError> {
+    pub fn matched_pair(
+        &self,
+        name: &str,
+        offered: &Qos,
+        requested: &Qos,
+    ) -> Result<(AnyWriter, AnyReader), BusError> {
         let reader = self.reader(name, requested)?;
         let writer = self.writer(name, offered)?;
-        writer.meets(1);
-        reader.meets(1);
+        writer.wait_for_matches(1);
+        reader.wait_for_matches(1);
         Ok((writer, reader))
     }
 
-    /// Endpoints with these policies exchange samples.
-    pub fn fits(&self, name: &str, offered: &Qos, requested: &Qos) {
+    /// Asserts that endpoints with these policies exchange samples.
+    pub fn assert_compatible(&self, name: &str, offered: &Qos, requested: &Qos) {
         let reader = self.reader(name, requested).unwrap();
         let writer = self.writer(name, offered).unwrap();
         until("a sample", || {
-            writer.put(0, 7);
-            reader.next().is_some()
+            writer.write(Instance(0), 7);
+            reader.take_next().is_some()
         });
     }
 
-    /// Endpoints with these policies exchange nothing, although a reader that asks for less is served.
-    pub fn fits_not(&self, name: &str, offered: &Qos, requested: &Qos) {
+    /// Asserts that endpoints with these policies exchange nothing. A witness, which requests just
+    /// what is offered, shows that the samples were sent.
+    pub fn assert_incompatible(&self, name: &str, offered: &Qos, requested: &Qos) {
         let reader = self.reader(name, requested).unwrap();
         let witness = self.reader(name, offered).unwrap();
         let writer = self.writer(name, offered).unwrap();
+
         until("the witness", || {
-            writer.put(0, 7);
-            witness.next().is_some()
+            writer.write(Instance(0), 7);
+            witness.take_next().is_some()
         });
         settle();
-        writer.put(0, 8);
-        witness.up_to(8);
+        writer.write(Instance(0), 8);
+        witness.take_values_up_to(8);
         settle();
+
         assert_eq!(reader.drain(), []);
     }
+}
+
+/// The QoS of the first endpoint that belongs to another participant.
+fn remote_qos(endpoints: Vec<EndpointInfo>) -> Option<Qos> {
+    endpoints.into_iter().find(|endpoint| !endpoint.own).map(|endpoint| endpoint.qos)
 }
 
 impl fmt::Display for Combination<'_> {
