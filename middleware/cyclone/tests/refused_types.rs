@@ -1,56 +1,66 @@
-//! Types that Cyclone refuses, though we can describe them.
+//! Cyclone DDS refuses some types that we can describe. That must not spoil its participant for
+//! other types.
 
-use crate::common;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use crate::common::{Collect, domain, numbered, until};
-use tidewire_cyclone::{DdsOptions, DdsParticipant};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Qos;
 use tidewire_transport::EndpointSpec;
 
-const OTHERS: u32 = 40;
+use crate::common::{CollectingSink, numbered, participant_pair, until, write_keyed};
 
-#[test]
-fn after_types_that_are_refused_others_work() {
-    // Members of a key cannot be left out.
+const VALID_TYPES: u32 = 40;
+
+/// Defines `Outer`, which is refused because a member of its key is optional, and the valid types
+/// `Plain0`, `Plain1` and so on.
+fn define_types() -> TypeRegistry {
     let mut idl = "@final struct Inner { @optional long x; };\n\
                    @final struct Outer { @key Inner inner; };\n"
         .to_owned();
-    for i in 0..OTHERS {
+    for i in 0..VALID_TYPES {
         let _ = writeln!(idl, "@final struct Plain{i} {{ @key long instance; long count; }};");
     }
     let mut types = TypeRegistry::new();
     types.add_str("refused.idl", &idl).unwrap();
+    types
+}
+
+#[test]
+fn after_types_that_are_refused_others_work() {
+    let types = define_types();
     let spec = |topic: &str, ty: &str| {
         let mut spec = EndpointSpec::new(topic, ty, true);
         spec.qos = Qos::reliable();
         spec.ty = Some(types.get(ty).unwrap());
         spec
     };
-    let start = |name| DdsParticipant::start(DdsOptions::new(domain(61), name)).unwrap();
-    let (a, b) = (start("a"), start("b"));
+    let (publisher, subscriber) = participant_pair(61);
+
     let refused = spec("refused", "Outer");
     for _ in 0..3 {
         let errors = [
-            a.writer(&refused).err().expect("refused").to_string(),
-            b.reader(&refused, Arc::new(Collect::default())).err().expect("refused").to_string(),
+            publisher.writer(&refused).err().expect("refused").to_string(),
+            subscriber
+                .reader(&refused, Arc::new(CollectingSink::default()))
+                .err()
+                .expect("refused")
+                .to_string(),
         ];
         assert!(errors.iter().all(|error| error.contains("`refused`")), "{errors:?}");
     }
-    let endpoints: Vec<_> = (0..OTHERS)
+
+    let endpoints: Vec<_> = (0..VALID_TYPES)
         .map(|i| {
             let spec = spec(&format!("plain/{i}"), &format!("Plain{i}"));
-            let sink = Arc::new(Collect::default());
-            let reader = b.reader(&spec, sink.clone()).unwrap();
-            (a.writer(&spec).unwrap(), reader, sink)
+            let sink = Arc::new(CollectingSink::default());
+            let reader = subscriber.reader(&spec, sink.clone()).unwrap();
+            (publisher.writer(&spec).unwrap(), reader, sink)
         })
         .collect();
     for (writer, _, sink) in &endpoints {
         until("a match", || !writer.matched().is_empty());
-        let sample = numbered(1, 1);
-        writer.write(sample.clone(), common::key(&sample), 1).unwrap();
+        write_keyed(writer, &numbered(1, 1));
         until("a sample", || sink.len() == 1);
     }
 }

@@ -1,11 +1,14 @@
-//! Which thread fetches samples: a waiting one, a polling one, or the receive thread.
+//! Which thread moves a sample from RustDDS to a reader's sink, and that none is left behind.
+//!
+//! Three kinds can do it: a "waiter" that sleeps until it is rung, a "poller" that calls `pump`,
+//! and the participant's receive thread. A [`Fixture`] has delivered one sample when a test begins,
+//! so the tests count from 2.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
-use crate::domain::domain;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use tidewire_dds::{
@@ -15,12 +18,15 @@ use tidewire_idl::KeyHash;
 use tidewire_qos::Qos;
 use tidewire_transport::EndpointSpec;
 
+use crate::domain::domain;
+
 /// Records the thread that delivered each sample.
 #[derive(Default)]
 struct ThreadSink {
     threads: Mutex<Vec<ThreadId>>,
     /// Lock it to block a delivery.
     pause: Mutex<()>,
+    /// It is set when a delivery has reached `pause`.
     is_paused: AtomicBool,
 }
 
@@ -53,18 +59,19 @@ impl Sink for ThreadSink {
 #[derive(Default)]
 struct Waiter {
     waiting: AtomicUsize,
+    /// The number of rings. A wait does not sleep if this differs from what its thread has seen.
     epoch: Mutex<u64>,
     changed: Condvar,
 }
 
 impl Waiters for Waiter {
     fn ring(&self) -> bool {
-        let attended = self.is_waiting();
-        if attended {
+        let has_waiter = self.is_waiting();
+        if has_waiter {
             *self.epoch.lock() += 1;
             self.changed.notify_all();
         }
-        attended
+        has_waiter
     }
 }
 
@@ -86,9 +93,9 @@ impl Waiter {
     }
 }
 
-struct Pair {
+struct Fixture {
     reading: DdsParticipant,
-    _writing: DdsParticipant,
+    writing: DdsParticipant,
     writer: DdsWriter,
     reader: DdsReader,
     sink: Arc<ThreadSink>,
@@ -100,6 +107,7 @@ fn until(what: &str, done: impl FnMut() -> bool) {
     until_since(Instant::now(), what, done);
 }
 
+/// Polls `done` until 30 s after `start`, so that several waits can share one limit.
 fn until_since(start: Instant, what: &str, mut done: impl FnMut() -> bool) {
     while !done() {
         assert!(start.elapsed() < Duration::from_secs(30), "waited 30 s for {what}");
@@ -107,15 +115,16 @@ fn until_since(start: Instant, what: &str, mut done: impl FnMut() -> bool) {
     }
 }
 
-/// Without and with a key, one after the other: RustDDS reads the two in ways of their own.
-fn pairs(offset: u32) -> impl Iterator<Item = Pair> {
-    [false, true].into_iter().map(move |keyed| pair(offset, keyed))
+/// One fixture without a key and then one with, because RustDDS reads the two differently.
+fn fixtures(domain_number: u32) -> impl Iterator<Item = Fixture> {
+    [false, true].into_iter().map(move |keyed| fixture(domain_number, keyed))
 }
 
-fn pair(offset: u32, keyed: bool) -> Pair {
-    let domain = domain(offset);
+fn fixture(domain_number: u32, keyed: bool) -> Fixture {
+    let domain = domain(domain_number);
     let start = |name| DdsParticipant::start(DdsOptions::new(domain, name)).unwrap();
-    let (writing, reading) = (start("a"), start("b"));
+    let writing = start("a");
+    let reading = start("b");
     let mut spec = EndpointSpec::new("bell", "T", keyed);
     spec.qos = Qos::reliable();
     spec.plain_size = Some(64);
@@ -126,17 +135,22 @@ fn pair(offset: u32, keyed: bool) -> Pair {
     let reader = reading.reader(&spec, sink.clone()).unwrap();
     let writer = writing.writer(&spec).unwrap();
     until("a match", || !writer.matched().is_empty() && !reader.matched().is_empty());
-    let pair = Pair { reading, _writing: writing, writer, reader, sink, waiter };
+
+    let fixture = Fixture { reading, writing, writer, reader, sink, waiter };
     // From here on, every thread that takes a sample knows its writer.
-    pair.write();
-    until("the first sample", || pair.sink.count() == 1);
-    pair
+    fixture.write();
+    until("the first sample", || fixture.sink.count() == 1);
+    fixture
 }
 
-impl Pair {
+impl Fixture {
     fn write(&self) {
         let payload = Bytes::from_static(&[0, 1, 0, 0, 9, 9, 9, 9]);
         self.writer.write(payload, KeyHash::default(), 0).unwrap();
+    }
+
+    fn epoch(&self) -> u64 {
+        *self.waiter.epoch.lock()
     }
 
     /// Waits as the bus does.
@@ -144,26 +158,28 @@ impl Pair {
         self.waiter.wait(&self.reading, seen, timeout);
     }
 
-    /// Keeps the receive thread of the reader's side from everything else as long as `gate` is locked.
-    fn hold(&self, gate: &Arc<Mutex<()>>) -> DdsWriter {
-        let (inside, held) = (gate.clone(), Arc::new(AtomicBool::new(false)));
+    /// Blocks the reader's receive thread in a discovery event for as long as `gate` is locked.
+    /// Returns the writer that caused the event.
+    fn hold_receive_thread(&self, gate: &Arc<Mutex<()>>) -> DdsWriter {
+        let gate = gate.clone();
+        let held = Arc::new(AtomicBool::new(false));
         let is_held = held.clone();
         self.reading.observe(move |event| {
             if matches!(event, DdsEvent::WriterFound(found) if found.topic == "hold") {
                 is_held.store(true, Ordering::Release);
-                drop(inside.lock());
+                drop(gate.lock());
             }
         });
-        let writer = self._writing.writer(&EndpointSpec::new("hold", "T", false)).unwrap();
+        let writer = self.writing.writer(&EndpointSpec::new("hold", "T", false)).unwrap();
         until("the receive thread to be held", || held.load(Ordering::Acquire));
         writer
     }
 }
 
-/// Ends the other threads of a test, if that fails too.
-struct Over<'a>(&'a AtomicBool);
+/// Ends the other threads of a test, also when an assertion fails.
+struct StopOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Over<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Release);
     }
@@ -171,21 +187,22 @@ impl Drop for Over<'_> {
 
 #[test]
 fn a_waiter_is_woken_by_rustdds_and_takes_the_sample() {
-    for pair in pairs(20) {
+    for fixture in fixtures(20) {
         let gate = Arc::new(Mutex::new(()));
         let closed = gate.lock();
-        let _hold = pair.hold(&gate);
-        // Others than the receive thread, which is held.
+        let _hold = fixture.hold_receive_thread(&gate);
+
         for count in 2..20 {
-            let seen = *pair.waiter.epoch.lock();
-            pair.write();
-            // The notifier may fire before this thread waits. Then it goes to the receive thread, which is held.
+            let seen = fixture.epoch();
+            fixture.write();
+            // The notifier may fire before this thread waits. Then it goes to the receive thread,
+            // which is held.
             until("a sample", || {
-                pair.wait(seen, Duration::from_millis(50));
-                pair.reader.pump();
-                pair.sink.count() == count
+                fixture.wait(seen, Duration::from_millis(50));
+                fixture.reader.pump();
+                fixture.sink.count() == count
             });
-            assert_eq!(pair.sink.last(), Some(std::thread::current().id()));
+            assert_eq!(fixture.sink.last(), Some(std::thread::current().id()));
         }
         drop(closed);
     }
@@ -193,35 +210,42 @@ fn a_waiter_is_woken_by_rustdds_and_takes_the_sample() {
 
 #[test]
 fn a_contending_thread_leaves_the_sample_to_the_lock_holder() {
-    for pair in pairs(24) {
+    for fixture in fixtures(24) {
         let gate = Arc::new(Mutex::new(()));
         let closed = gate.lock();
-        let _hold = pair.hold(&gate);
-        let shut = pair.sink.pause.lock();
-        pair.sink.is_paused.store(false, Ordering::Release);
+        let _hold = fixture.hold_receive_thread(&gate);
+        let paused = fixture.sink.pause.lock();
+        fixture.sink.is_paused.store(false, Ordering::Release);
+
         std::thread::scope(|scope| {
+            // The poller fetches the second sample, and is paused while it holds the reader's lock.
             let poller = scope.spawn(|| {
                 until("the second sample", || {
-                    pair.reader.pump();
-                    pair.sink.is_paused.load(Ordering::Acquire)
+                    fixture.reader.pump();
+                    fixture.sink.is_paused.load(Ordering::Acquire)
                 });
                 std::thread::current().id()
             });
-            pair.write();
-            until("the poller to bring it", || pair.sink.is_paused.load(Ordering::Acquire));
+            fixture.write();
+            until("the poller to bring it", || fixture.sink.is_paused.load(Ordering::Acquire));
+
+            // The waiter is woken for the third sample, and cannot get that lock.
             let waiter = scope.spawn(|| {
-                let seen = *pair.waiter.epoch.lock();
-                pair.wait(seen, Duration::from_secs(20));
+                let seen = fixture.epoch();
+                fixture.wait(seen, Duration::from_secs(20));
             });
-            until("a thread to wait", || pair.waiter.is_waiting());
-            // A moment for the look at the epoch before the sleep.
+            until("a thread to wait", || fixture.waiter.is_waiting());
+
+            // Give it a moment to check the epoch and fall asleep.
             std::thread::sleep(Duration::from_millis(20));
-            pair.write();
+            fixture.write();
             waiter.join().unwrap();
-            assert_eq!(pair.sink.count(), 1, "neither has come yet");
-            drop(shut);
+            assert_eq!(fixture.sink.count(), 1, "neither has come yet");
+
+            // The poller delivers both.
+            drop(paused);
             let poller = poller.join().unwrap();
-            assert_eq!((pair.sink.count(), pair.sink.last()), (3, Some(poller)));
+            assert_eq!((fixture.sink.count(), fixture.sink.last()), (3, Some(poller)));
         });
         drop(closed);
     }
@@ -229,22 +253,23 @@ fn a_contending_thread_leaves_the_sample_to_the_lock_holder() {
 
 #[test]
 fn what_a_listener_is_called_with_comes_on_the_receive_thread() {
-    for pair in pairs(21) {
-        pair.reader.set_called(true);
+    for fixture in fixtures(21) {
+        fixture.reader.set_called(true);
         let over = AtomicBool::new(false);
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| {
                 while !over.load(Ordering::Acquire) {
-                    let seen = *pair.waiter.epoch.lock();
-                    pair.wait(seen, Duration::from_millis(10));
+                    let seen = fixture.epoch();
+                    fixture.wait(seen, Duration::from_millis(10));
                 }
             });
-            let _over = Over(&over);
+            let _stop = StopOnDrop(&over);
             let waiter = waiting.thread().id();
+
             for count in 2..50 {
-                pair.write();
-                until("a sample", || pair.sink.count() == count);
-                assert_ne!(pair.sink.last(), Some(waiter));
+                fixture.write();
+                until("a sample", || fixture.sink.count() == count);
+                assert_ne!(fixture.sink.last(), Some(waiter));
             }
         });
     }
@@ -252,75 +277,90 @@ fn what_a_listener_is_called_with_comes_on_the_receive_thread() {
 
 #[test]
 fn what_a_poller_leaves_when_it_ends_is_taken() {
-    for pair in pairs(22) {
-        // Many: once a second the receive thread looks anyway.
+    for fixture in fixtures(22) {
+        // The receive thread looks once a second anyway. A hundred rounds that relied on that would
+        // exceed the time limit that they share.
         let begin = Instant::now();
         for count in (2..202).step_by(2) {
-            pair.write();
+            fixture.write();
             // Spins, so that the receive thread is not notified.
             let start = Instant::now();
-            while pair.sink.count() < count || start.elapsed() < Duration::from_millis(3) {
-                pair.reader.pump();
+            while fixture.sink.count() < count || start.elapsed() < Duration::from_millis(3) {
+                fixture.reader.pump();
             }
-            pair.write();
-            until_since(begin, "the receive thread's look", || pair.sink.count() == count + 1);
+
+            fixture.write();
+            until_since(begin, "the receive thread's look", || fixture.sink.count() == count + 1);
         }
     }
 }
 
 #[test]
 fn samples_after_the_last_wait_are_delivered() {
-    for pair in pairs(25) {
+    for fixture in fixtures(25) {
+        // The rounds share one time limit, as in the test above.
         let begin = Instant::now();
         for count in (2..202).step_by(2) {
-            let seen = *pair.waiter.epoch.lock();
-            pair.write();
+            let seen = fixture.epoch();
+            fixture.write();
             until_since(begin, "a sample", || {
-                pair.wait(seen, Duration::from_millis(50));
-                pair.sink.count() == count
+                fixture.wait(seen, Duration::from_millis(50));
+                fixture.sink.count() == count
             });
-            pair.write();
-            until_since(begin, "the receive thread's look", || pair.sink.count() == count + 1);
+
+            fixture.write();
+            until_since(begin, "the receive thread's look", || fixture.sink.count() == count + 1);
+        }
+    }
+}
+
+/// Whenever `round` advances, polls a random number of times or waits for a random time.
+fn poll_or_wait_at_random(fixture: &Fixture, seed: u64, round: &AtomicUsize, over: &AtomicBool) {
+    let mut random = seed;
+    let mut last_round = 1;
+    while !over.load(Ordering::Acquire) {
+        if round.load(Ordering::Acquire) == last_round {
+            std::hint::spin_loop();
+            continue;
+        }
+        last_round += 1;
+
+        // A linear congruential generator, of which the top nine bits are used.
+        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        let amount = random >> 56;
+        let polls = random >> 55 & 1 == 0;
+        if polls {
+            for _ in 0..amount {
+                fixture.reader.pump();
+            }
+        } else {
+            let seen = fixture.epoch();
+            fixture.wait(seen, Duration::from_micros(amount));
         }
     }
 }
 
 #[test]
 fn no_sample_is_left_behind_however_threads_interleave() {
-    for pair in pairs(23) {
-        let (round, over) = (AtomicUsize::new(1), AtomicBool::new(false));
+    for fixture in fixtures(23) {
+        let round = AtomicUsize::new(1);
+        let over = AtomicBool::new(false);
         std::thread::scope(|scope| {
-            for kind in 0..3u64 {
-                let (pair, round, over) = (&pair, &round, &over);
-                scope.spawn(move || {
-                    let (mut turn, mut last) = (kind, 1);
-                    while !over.load(Ordering::Acquire) {
-                        if round.load(Ordering::Acquire) == last {
-                            std::hint::spin_loop();
-                            continue;
-                        }
-                        last += 1;
-                        // Any pattern will do that lets them meet in many ways, and then leaves.
-                        turn = turn.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                        let some = turn >> 56;
-                        if turn >> 55 & 1 == 0 {
-                            for _ in 0..some {
-                                pair.reader.pump();
-                            }
-                        } else {
-                            let seen = *pair.waiter.epoch.lock();
-                            pair.wait(seen, Duration::from_micros(some));
-                        }
-                    }
-                });
+            let fixture = &fixture;
+            let round = &round;
+            let over = &over;
+            for seed in 0..3 {
+                scope.spawn(move || poll_or_wait_at_random(fixture, seed, round, over));
             }
-            let _over = Over(&over);
+            let _stop = StopOnDrop(over);
+
             for count in 2..3_000 {
                 round.store(count, Ordering::Release);
-                pair.write();
-                until("a sample", || pair.sink.count() >= count);
+                fixture.write();
+                until("a sample", || fixture.sink.count() >= count);
             }
         });
-        assert_eq!(pair.sink.count(), 2_999, "each once");
+
+        assert_eq!(fixture.sink.count(), 2_999, "each once");
     }
 }

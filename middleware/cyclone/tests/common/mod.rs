@@ -1,4 +1,5 @@
-//! What the tests share: a collecting sink, payloads and waits.
+//! Fixtures that the tests of the Cyclone backend share: participants, payloads, Python peers, and
+//! a reader that blocks its writer.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,37 +10,65 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidewire_cyclone::DdsWriter;
+use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsWriter};
 use tidewire_idl::KeyHash;
 use tidewire_qos::{Qos, Reliability};
 use tidewire_transport::dds::{DdsSample, Sink};
 
-pub use crate::collect::{Collect, key};
+pub use crate::collect::{CollectingSink, XCDR1_LE, XCDR2_LE, payload, payload_key};
 pub use crate::domain::domain;
 pub use tidewire_skip::until;
 
-impl Collect {
-    pub fn len(&self) -> usize {
-        self.0.lock().len()
-    }
+/// Starts a participant in the test domain with this number.
+pub fn participant(domain_number: u32, name: &str) -> DdsParticipant {
+    DdsParticipant::start(DdsOptions::new(domain(domain_number), name)).unwrap()
+}
 
-    pub fn samples(&self) -> Vec<DdsSample> {
-        self.0.lock().clone()
+/// Starts the participants `publisher` and `subscriber` in the test domain with this number.
+pub fn participant_pair(domain_number: u32) -> (DdsParticipant, DdsParticipant) {
+    (participant(domain_number, "a"), participant(domain_number, "b"))
+}
+
+/// Writes `sample` under the key that it begins with, and returns its sequence number.
+#[track_caller]
+pub fn write_keyed(writer: &DdsWriter, sample: &Bytes) -> u64 {
+    let source_time = 1;
+    writer.write(sample.clone(), payload_key(sample), source_time).unwrap()
+}
+
+/// Blocks the thread that delivers samples, so that its reader acknowledges nothing.
+pub struct BlockingSink {
+    entered: SyncSender<()>,
+    released: Mutex<Receiver<()>>,
+}
+
+/// The test's end of a [`BlockingSink`]. Dropping it releases the sink too.
+pub struct SinkGate {
+    entered: Receiver<()>,
+    release: Sender<()>,
+}
+
+impl BlockingSink {
+    pub fn new() -> (Arc<Self>, SinkGate) {
+        let (report_entry, entered) = sync_channel(1);
+        let (release, released) = channel();
+        let sink = Self { entered: report_entry, released: Mutex::new(released) };
+        (Arc::new(sink), SinkGate { entered, release })
     }
 }
 
-/// Keeps the thread that brings samples, so that its reader acknowledges nothing.
-pub struct Slow(SyncSender<()>, Mutex<Receiver<()>>);
+impl SinkGate {
+    /// Waits until a sample has reached the sink, and so blocks its thread.
+    pub fn wait_until_entered(&self) {
+        self.entered.recv_timeout(Duration::from_secs(30)).unwrap();
+    }
 
-impl Slow {
-    /// Returns the sink, a signal that a sample has arrived, and a sender whose drop releases the sink.
-    pub fn new() -> (Arc<Self>, Receiver<()>, Sender<()>) {
-        let ((entered, inside), (release, gate)) = (sync_channel(1), channel());
-        (Arc::new(Self(entered, Mutex::new(gate))), inside, release)
+    pub fn open(self) {
+        drop(self.release);
     }
 }
 
-impl Sink for Slow {
+impl Sink for BlockingSink {
     fn key_of(&self, _: &[u8]) -> KeyHash {
         KeyHash::default()
     }
@@ -47,19 +76,15 @@ impl Sink for Slow {
         KeyHash::default()
     }
     fn deliver(&self, _: DdsSample) {
-        let _ = self.0.try_send(());
-        let _ = self.1.lock().recv();
+        let _ = self.entered.try_send(());
+        let _ = self.released.lock().recv();
     }
     fn flush(&self) {}
 }
 
-pub fn payload(header: [u8; 2], body: &[u8]) -> Bytes {
-    [&header[..], &[0, 0], body].concat().into()
-}
-
-/// An XCDR1 sample of instance `instance`, the `count`th.
+/// An XCDR1 sample of two `u32`: its key, `instance`, and `count`.
 pub fn numbered(instance: u32, count: u32) -> Bytes {
-    payload([0, 1], &[instance.to_le_bytes(), count.to_le_bytes()].concat())
+    payload(XCDR1_LE, &[instance.to_le_bytes(), count.to_le_bytes()].concat())
 }
 
 /// RELIABLE, with a blocking time for slow machines.
@@ -69,13 +94,13 @@ pub fn reliable_qos() -> Qos {
 }
 
 /// A sample of `size` bytes with a pattern that a lost or duplicate fragment would break.
-pub fn large(size: usize) -> Bytes {
+pub fn patterned_payload(size: usize) -> Bytes {
     let mut bytes = vec![0, 1, 0, 0];
     bytes.extend((4..size as u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8));
     bytes.into()
 }
 
-/// `tests/interop/peer.py` on the Python package of Cyclone DDS.
+/// A command that runs `tests/interop/peer.py` on the Python package of Cyclone DDS.
 pub fn peer(role: &str, domain: u16, topic: &str, ty: &str, count: usize) -> Command {
     let mut command = python();
     command.arg("peer.py").args([role, &domain.to_string(), topic, ty, &count.to_string()]);
@@ -92,17 +117,30 @@ pub fn python() -> Command {
     command
 }
 
-/// Blocks `writer` on its [`Slow`] reader, runs `check`, and asserts that the writer stayed blocked meanwhile.
-pub fn while_blocked(
-    writer: &DdsWriter,
-    inside: &Receiver<()>,
-    release: Sender<()>,
-    check: impl FnOnce(),
-) {
-    let payload = large(64 << 10);
+/// Waits until `written` has stood still for a second, which is longer than a thread is likely to
+/// be preempted. Returns its value.
+fn wait_until_stalled(written: &AtomicUsize) -> usize {
+    let mut last_count = 0;
+    let mut since = Instant::now();
+    until("the writer to block", || {
+        let count = written.load(Ordering::Acquire);
+        if count != last_count {
+            last_count = count;
+            since = Instant::now();
+        }
+        last_count > 0 && since.elapsed() > Duration::from_secs(1)
+    });
+    last_count
+}
+
+/// Blocks `writer` on its [`BlockingSink`] reader, runs `check`, and asserts that the writer stayed
+/// blocked meanwhile.
+pub fn while_blocked(writer: &DdsWriter, gate: SinkGate, check: impl FnOnce()) {
+    let payload = patterned_payload(64 << 10);
     let write = || writer.write(payload.clone(), KeyHash::default(), 1);
     write().unwrap();
-    inside.recv_timeout(Duration::from_secs(30)).unwrap();
+    gate.wait_until_entered();
+
     let written = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         let writing = scope.spawn(|| {
@@ -110,19 +148,13 @@ pub fn while_blocked(
                 written.fetch_add(1, Ordering::AcqRel);
             }
         });
-        // Longer than a thread is likely to be preempted.
-        let (mut seen, mut since) = (0, Instant::now());
-        until("the writer to block", || {
-            let now = written.load(Ordering::Acquire);
-            if now != seen {
-                (seen, since) = (now, Instant::now());
-            }
-            seen > 0 && since.elapsed() > Duration::from_secs(1)
-        });
+        let stalled_at = wait_until_stalled(&written);
+
         check();
-        let is_blocked = !writing.is_finished() && written.load(Ordering::Acquire) == seen;
+
+        let is_blocked = !writing.is_finished() && written.load(Ordering::Acquire) == stalled_at;
         assert!(is_blocked, "the writer is still blocked");
-        drop(release);
+        gate.open();
         writing.join().unwrap();
     });
 }

@@ -1,4 +1,4 @@
-//! What goes over the wires of this machine, as an eavesdropper gets it.
+//! Captures the packets of all interfaces, so that a test can see what an eavesdropper would.
 
 use std::num::NonZeroU32;
 use std::os::fd::OwnedFd;
@@ -9,19 +9,23 @@ use std::thread::JoinHandle;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{AddressFamily, Protocol, RecvFlags, SocketFlags, SocketType, recv, socket_with};
 
-/// `ETH_P_ALL`, in network order.
-const EVERYTHING: u32 = (3u16.to_be()) as u32;
+/// The protocol number that selects every packet, in network byte order.
+const ETH_P_ALL: u32 = (3u16.to_be()) as u32;
 
-/// Collects datagrams until it is asked.
-pub struct Wire {
+/// A capture ends by itself beyond this size.
+const MAX_PACKETS: usize = 100_000;
+
+/// A running capture.
+pub struct PacketCapture {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<Vec<Vec<u8>>>,
 }
 
-impl Wire {
-    /// `None`, with the reason printed, where that is not permitted.
+impl PacketCapture {
+    /// Starts to capture. Where that is not permitted, it reports the test as skipped and returns
+    /// `None`.
     pub fn tap() -> Option<Self> {
-        let protocol = NonZeroU32::new(EVERYTHING).map(Protocol::from_raw);
+        let protocol = NonZeroU32::new(ETH_P_ALL).map(Protocol::from_raw);
         let flags = SocketFlags::CLOEXEC;
         let socket = match socket_with(AddressFamily::PACKET, SocketType::RAW, flags, protocol) {
             Ok(socket) => socket,
@@ -30,6 +34,7 @@ impl Wire {
                 return None;
             }
         };
+
         let stop = Arc::new(AtomicBool::new(false));
         let thread = std::thread::spawn({
             let stop = stop.clone();
@@ -38,6 +43,7 @@ impl Wire {
         Some(Self { stop, thread })
     }
 
+    /// Ends the capture and returns its packets.
     pub fn packets(self) -> Vec<Vec<u8>> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().unwrap()
@@ -47,19 +53,20 @@ impl Wire {
 fn collect(socket: &OwnedFd, stop: &AtomicBool) -> Vec<Vec<u8>> {
     let mut packets = Vec::new();
     let mut buffer = vec![0; 1 << 17];
-    let moment = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
+    let poll_timeout = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
     loop {
-        let ready = poll(&mut [PollFd::new(socket, PollFlags::IN)], Some(&moment)).unwrap();
+        let ready = poll(&mut [PollFd::new(socket, PollFlags::IN)], Some(&poll_timeout)).unwrap();
         if ready == 0 {
-            // Asked, and nothing more on its way.
+            // Stop only when the socket is idle, so that no queued packet is left out.
             if stop.load(Ordering::Relaxed) {
                 return packets;
             }
             continue;
         }
+
         let (_, length) = recv(socket, &mut buffer[..], RecvFlags::empty()).unwrap();
         packets.push(buffer[..length].to_vec());
-        if packets.len() > 100_000 {
+        if packets.len() > MAX_PACKETS {
             return packets;
         }
     }
@@ -67,6 +74,7 @@ fn collect(socket: &OwnedFd, stop: &AtomicBool) -> Vec<Vec<u8>> {
 
 /// How many of `packets` have `text` in them.
 pub fn count_containing(packets: &[Vec<u8>], text: &str) -> usize {
-    let has = |packet: &&Vec<u8>| packet.windows(text.len()).any(|part| part == text.as_bytes());
-    packets.iter().filter(has).count()
+    let contains_text =
+        |packet: &&Vec<u8>| packet.windows(text.len()).any(|part| part == text.as_bytes());
+    packets.iter().filter(contains_text).count()
 }
