@@ -1,4 +1,7 @@
-//! Processes that come, go, stop and die.
+//! Other processes come, go, stop and die, and the survivors carry on and clean up.
+//!
+//! Each test has a [`TestDomain`] of its own, which it joins as participant 1. A [`ChildProcess`]
+//! joins with another id, and reads or writes the topic `t`.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt;
@@ -8,19 +11,23 @@ use std::time::Duration;
 use tidewire_shm::{ShmDomain, ShmError};
 use tidewire_skip::ChildProgram;
 
-use crate::child::{Process, play_role};
+use crate::child::{ChildProcess, Role, play_role};
 use crate::support::*;
+
+/// The number of samples that a RELIABLE reader without a limit of its own can queue.
+const QUEUE_LEN: u64 = 1_024;
 
 #[test]
 fn another_process_reads_and_is_woken() {
     let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
-    let mut child = Process::start(&program, &shm, "reader", 2);
+    let mut child = ChildProcess::start(&program, &shm, Role::Reader, 2);
     let mut writer = domain.writer(&reliable("t", Duration::from_secs(20)), guid(1)).unwrap();
-    assert_eq!(writer.reader_participants(), [[2; 12]]);
+    assert_eq!(writer.reader_participants(), [prefix(2)]);
+
     for sequence in 1..=1_000 {
-        assert_eq!(send(&mut writer, sequence).unwrap(), 1);
+        assert_eq!(send_small(&mut writer, sequence).unwrap(), 1);
         if sequence % 100 == 0 {
             child.await_line(&format!("got {sequence}"));
         }
@@ -32,18 +39,20 @@ fn all_samples_of_a_process_that_ends_arrive() {
     let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
-    let mut child = Process::start(&program, &shm, "writer", 2);
+    let mut child = ChildProcess::start(&program, &shm, Role::Writer, 2);
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();
+
     let mut seen = Vec::new();
     until("all samples", || {
-        seen.extend(drain(&mut reader));
+        seen.extend(drain_sequences(&mut reader));
         seen.len() == 1_000
     });
     assert_eq!(seen, (1..=1_000).collect::<Vec<_>>());
-    child.end();
+
+    child.wait_for_exit();
     until("its leaving", || domain.locals().len() == 1);
     drop((reader, domain));
-    assert_eq!(shm.residue(), Vec::<PathBuf>::new());
+    shm.assert_no_residue();
 }
 
 #[test]
@@ -52,26 +61,29 @@ fn a_killed_reader_is_unmatched_and_the_writer_continues() {
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
     let spec = reliable("t", Duration::from_secs(20));
-    let mut child = Process::start(&program, &shm, "idle reader", 2);
+    let mut child = ChildProcess::start(&program, &shm, Role::IdleReader, 2);
     let mut reader = domain.reader(&spec, guid(3)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
     assert_eq!(writer.matched(), 2);
+
     // Fill the victim's buffer to the brim, so that the next write has to wait for it.
-    for sequence in 1..=1_024 {
-        assert_eq!(send(&mut writer, sequence).unwrap(), 2);
-        assert_eq!(drain(&mut reader), [sequence]);
+    for sequence in 1..=QUEUE_LEN {
+        assert_eq!(send_small(&mut writer, sequence).unwrap(), 2);
+        assert_eq!(drain_sequences(&mut reader), [sequence]);
     }
+
     child.kill();
     // No timeout, although that reader takes nothing any more: the janitor ends the wait.
-    for sequence in 1_025..=3_000 {
-        send(&mut writer, sequence).unwrap();
-        assert_eq!(drain(&mut reader), [sequence]);
+    for sequence in QUEUE_LEN + 1..=3_000 {
+        send_small(&mut writer, sequence).unwrap();
+        assert_eq!(drain_sequences(&mut reader), [sequence]);
     }
     until("the victim's leaving", || domain.locals().len() == 1 && writer.matched() == 1);
-    assert_eq!(send(&mut writer, 3_001).unwrap(), 1);
+    assert_eq!(send_small(&mut writer, 3_001).unwrap(), 1);
+
     // A successor is served from now on.
-    let mut next = Process::start(&program, &shm, "reader", 4);
-    assert_eq!(send(&mut writer, 3_100).unwrap(), 2);
+    let mut next = ChildProcess::start(&program, &shm, Role::Reader, 4);
+    assert_eq!(send_small(&mut writer, 3_100).unwrap(), 2);
     next.await_line("got 3100");
 }
 
@@ -81,24 +93,26 @@ fn a_stopped_reader_costs_one_timeout_and_catches_up() {
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
     let spec = reliable("t", Duration::from_millis(50));
-    let mut child = Process::start(&program, &shm, "reader", 2);
+    let mut child = ChildProcess::start(&program, &shm, Role::Reader, 2);
     let mut reader = domain.reader(&spec, guid(3)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
+
     child.stop();
     let mut timeouts = 0;
     for sequence in 1..=1_500 {
-        match send(&mut writer, sequence) {
+        match send_small(&mut writer, sequence) {
             Ok(readers) => assert_eq!(readers, 2),
             Err(ShmError::WriteTimeout { readers: 1, .. }) => timeouts += 1,
             Err(error) => panic!("{error}"),
         }
-        assert_eq!(drain(&mut reader), [sequence]);
+        assert_eq!(drain_sequences(&mut reader), [sequence]);
     }
-    assert_eq!(timeouts, 1_500 - 1_024);
+    assert_eq!(timeouts, 1_500 - QUEUE_LEN);
     assert_eq!(domain.locals().len(), 2, "stopped is not dead");
+
     child.signal(libc::SIGCONT);
     child.await_line("got 1000");
-    assert_eq!(send(&mut writer, 2_000).unwrap(), 2);
+    assert_eq!(send_small(&mut writer, 2_000).unwrap(), 2);
     child.await_line("got 2000");
 }
 
@@ -109,18 +123,19 @@ fn a_killed_writer_leaves_its_reader_whole() {
     let domain = shm.join(1, "p");
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();
     for id in 2..5 {
-        let mut child = Process::start(&program, &shm, "endless writer", id);
+        let mut child = ChildProcess::start(&program, &shm, Role::EndlessWriter, id);
         let mut seen = 0;
         until("some samples", || {
-            seen += drain(&mut reader).len();
+            seen += drain_sequences(&mut reader).len();
             seen > 100
         });
+
         child.kill();
         until("its leaving", || {
-            drain(&mut reader);
+            drain_sequences(&mut reader);
             domain.locals().len() == 1 && reader.matched() == 0
         });
-        assert!(domain.is_local(&[id; 12]), "late samples of the dead still count as local");
+        assert!(domain.is_local(&prefix(id)), "late samples of the dead still count as local");
     }
 }
 
@@ -129,61 +144,74 @@ fn the_next_participant_cleans_up_after_all_were_killed() {
     let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
     let mut dead = [
-        Process::start(&program, &shm, "reader", 2),
-        Process::start(&program, &shm, "endless writer", 3),
+        ChildProcess::start(&program, &shm, Role::Reader, 2),
+        ChildProcess::start(&program, &shm, Role::EndlessWriter, 3),
     ];
-    dead.iter_mut().for_each(Process::kill);
+    dead.iter_mut().for_each(ChildProcess::kill);
     assert!(!shm.residue().is_empty());
+
     let domain = shm.join(1, "p");
     assert_eq!(domain.locals().len(), 1);
     drop(domain);
-    assert_eq!(shm.residue(), Vec::<PathBuf>::new());
+    shm.assert_no_residue();
 }
 
 #[test]
 fn a_domain_of_dead_processes_is_cleaned_up_by_a_neighbour() {
     let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
-    let mut dead = Process::start(&program, &shm, "endless writer", 2);
+    let mut dead = ChildProcess::start(&program, &shm, Role::EndlessWriter, 2);
     dead.kill();
     assert!(!shm.residue().is_empty());
-    drop(ShmDomain::join(shm.domain + 1000, [1; 12], "neighbour", &shm.options()).unwrap());
-    assert_eq!(shm.residue(), Vec::<PathBuf>::new());
+
+    drop(ShmDomain::join(shm.domain + 1000, prefix(1), "neighbour", &shm.options()).unwrap());
+    shm.assert_no_residue();
 }
 
 #[test]
 fn a_late_joiner_sees_no_dead_participants() {
     let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
-    let _living = Process::start(&program, &shm, "reader", 2);
-    let mut dead = Process::start(&program, &shm, "idle reader", 3);
+    let _living = ChildProcess::start(&program, &shm, Role::Reader, 2);
+    let mut dead = ChildProcess::start(&program, &shm, Role::IdleReader, 3);
     dead.kill();
+
     let domain = shm.join(1, "p");
-    let present: Vec<_> = domain.locals().iter().map(|p| p.prefix[0]).collect();
+    let present: Vec<_> = domain.locals().iter().map(|participant| participant.prefix[0]).collect();
     assert_eq!(present, [1, 2]);
 }
 
-/// iceoryx2 waits for ever for a segment that has no size yet: a process killed between creating and sizing one
-/// must not block the processes that clean up after it.
+/// Creates a segment without a size, as if a writer had just begun to connect to another reader.
+/// Its name differs from that of an existing connection in the last digit.
+fn create_empty_connection(shm: &TestDomain) -> PathBuf {
+    let is_connection =
+        |path: &PathBuf| path.extension().is_some_and(|extension| extension == "connection");
+    let existing = shm.residue().into_iter().find(is_connection).unwrap();
+    let stem = existing.to_str().unwrap().strip_suffix(".connection").unwrap();
+    let (rest, last_digit) = stem.split_at(stem.len() - 1);
+    let other_digit = if last_digit == "1" { "2" } else { "1" };
+
+    let path = PathBuf::from(format!("{rest}{other_digit}.connection"));
+    OpenOptions::new().write(true).create_new(true).mode(0o200).open(&path).unwrap();
+    path
+}
+
+/// iceoryx2 waits for ever for a segment that has no size yet: a process killed between creating
+/// and sizing one must not block the processes that clean up after it.
 #[test]
 fn an_empty_segment_of_a_killed_process_blocks_nothing() {
     let program = ChildProgram::new(play_role);
     let shm = TestDomain::new();
     let domain = shm.join(1, "p");
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();
-    let mut child = Process::start(&program, &shm, "endless writer", 2);
-    until("a sample", || !drain(&mut reader).is_empty());
+    let mut child = ChildProcess::start(&program, &shm, Role::EndlessWriter, 2);
+    until("a sample", || !drain_sequences(&mut reader).is_empty());
+
     child.stop();
-    // As if it had just begun to connect to another reader.
-    let ours =
-        shm.residue().into_iter().find(|path| path.extension().is_some_and(|e| e == "connection"));
-    let ours = ours.unwrap().to_str().unwrap().strip_suffix(".connection").unwrap().to_owned();
-    let (rest, last) = ours.split_at(ours.len() - 1);
-    let unborn = PathBuf::from(format!("{rest}{}.connection", if last == "1" { "2" } else { "1" }));
-    let made = OpenOptions::new().write(true).create_new(true).mode(0o200).open(&unborn);
-    made.unwrap();
+    let empty_segment = create_empty_connection(&shm);
     child.kill();
-    until("what it left to be cleared", || !unborn.exists());
+
+    until("what it left to be cleared", || !empty_segment.exists());
     drop((reader, domain));
-    assert_eq!(shm.residue(), Vec::<PathBuf>::new());
+    shm.assert_no_residue();
 }
