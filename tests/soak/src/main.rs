@@ -1,8 +1,9 @@
-//! Soak test of the bus: writers and readers run in separate processes that are killed, stopped and restarted at random, and
-//! their sample counts must match.
+//! Soak test of the bus: writers and readers run in separate processes that are killed, stopped and
+//! restarted at random, and their sample counts must match.
 //!
-//! Start at [`runner`], which runs and audits the processes, then at [`node`], which is one of them. `docs/guides/testing.md` lists the
-//! invariants. [`day`] is a soak test of the server's tiering, rollups and retention.
+//! Start at [`runner`], which runs and audits the processes, then at [`node`], which is one of
+//! them. `docs/guides/testing.md` lists the invariants. [`day`] is a soak test of the server's
+//! tiering, rollups and retention.
 
 mod day;
 mod node;
@@ -15,13 +16,13 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// Runs the bus while its processes are killed, stopped and restarted. Exits with 1 on lost or duplicate samples, stalls or
-/// leaks.
+/// Runs the bus while its processes are killed, stopped and restarted. Exits with 1 on lost or
+/// duplicate samples, stalls or leaks.
 #[derive(Debug, Parser)]
 #[command(version, args_conflicts_with_subcommands = true)]
 struct Args {
     #[command(subcommand)]
-    other: Option<Mode>,
+    mode: Option<Mode>,
     /// Duration in seconds
     #[arg(long = "for", value_name = "SECONDS", default_value_t = 60)]
     seconds: u64,
@@ -41,7 +42,8 @@ struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Mode {
-    /// Simulate a day of a plant in a few minutes, and check that memory, disk use and write latency stay flat
+    /// Simulate a day of a plant in a few minutes, and check that memory, disk use and write
+    /// latency stay flat
     Day {
         #[command(flatten)]
         args: day::Args,
@@ -53,12 +55,12 @@ enum Mode {
 
 fn main() -> ExitCode {
     let args = Args::parse();
-    let done = match (&args.other, &args.node, args.domain) {
+    let passed = match (&args.mode, &args.node, args.domain) {
         (Some(Mode::Day { args, json }), ..) => day::run(args, *json),
         (_, Some(role), Some(domain)) => node::run(role, domain).map(|()| true),
         _ => runner::run(args.seconds, args.seed, args.json),
     };
-    match done {
+    match passed {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {

@@ -1,4 +1,7 @@
 //! A payload pattern that identifies its sample and reveals corruption.
+//!
+//! Each 64-bit word holds the sample's counter XOR the word's index, so the first word is the
+//! counter.
 
 /// Fills `bytes`, whose length is a multiple of eight, with the pattern for `counter`.
 pub fn fill(bytes: &mut [u8], counter: u64) {
@@ -9,11 +12,11 @@ pub fn fill(bytes: &mut [u8], counter: u64) {
 
 /// The counter that `bytes` were filled with; `None` if they are corrupt.
 pub fn read(bytes: &[u8]) -> Option<u64> {
-    let word = |word: &[u8]| word.try_into().map(u64::from_le_bytes).ok();
-    let counter = word(bytes.get(..8)?)?;
-    let whole = bytes.len().is_multiple_of(8)
-        && bytes.chunks_exact(8).enumerate().all(|(i, w)| word(w) == Some(counter ^ i as u64));
-    whole.then_some(counter)
+    let (words, rest) = bytes.as_chunks::<8>();
+    let counter = u64::from_le_bytes(*words.first()?);
+    let is_intact = rest.is_empty()
+        && (0..).zip(words).all(|(index, word)| u64::from_le_bytes(*word) == counter ^ index);
+    is_intact.then_some(counter)
 }
 
 #[cfg(test)]
@@ -25,10 +28,10 @@ mod tests {
         let mut bytes = [0; 64];
         fill(&mut bytes, 77);
         assert_eq!(read(&bytes), Some(77));
-        for at in [0, 8, 63] {
+        for offset in [0, 8, 63] {
             let mut broken = bytes;
-            broken[at] ^= 1;
-            assert_eq!(read(&broken), None, "byte {at}");
+            broken[offset] ^= 1;
+            assert_eq!(read(&broken), None, "byte {offset}");
         }
         assert_eq!(read(&bytes[..60]), None);
         assert_eq!(read(&[]), None);

@@ -1,12 +1,13 @@
-//! Simulates a day of a plant in a few minutes. Rows are written, tiered, downsampled and expired, while memory, disk use and
-//! write latency must stay flat.
+//! Simulates a day of a plant in a few minutes. Rows are written, tiered, downsampled and expired,
+//! while memory, disk use and write latency must stay flat.
 //!
-//! All durations are scaled by one factor: a row is tiered after one simulated hour and expires after four. Each row stands for
-//! several.
+//! All durations are scaled by one factor: a row is tiered after one simulated hour and expires
+//! after four. Each row stands for several.
 //!
-//! The verdict must not depend on the machine's speed. So each hour has the same number of rows, and begins only when the tier and
-//! the rollups have the hour before the last. Written without a limit, rows outrun that work on a slow machine: then the server's
-//! buffers and cache fill to their limits for most of the run, which looks like a leak.
+//! The verdict must not depend on the machine's speed. So each hour has the same number of rows,
+//! and begins only when the tier and the rollups have the hour before the last. Written without a
+//! limit, rows outrun that work on a slow machine: then the server's buffers and cache fill to
+//! their limits for most of the run, which looks like a leak.
 
 mod period;
 mod write;
@@ -23,7 +24,7 @@ use tidewire_store::volumes::Volumes;
 use tidewire_tests::{Server, binary, memory_kib, text};
 
 use period::Period;
-use write::Writer;
+use write::{ROWS_PER_WRITE, Writer};
 
 /// Seconds in a day.
 const DAY: u64 = 86_400;
@@ -43,8 +44,13 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// A tier or a rollup that makes no progress for so long has stalled.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// On a slow machine the flushed rows can expire before the tier moves them. It then waits for the next flush.
+/// On a slow machine the flushed rows can expire before the tier moves them. It then waits for the
+/// next flush.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The normal fluctuation of sizes and of write latency.
+const SIZE_SLACK_BYTES: f64 = 32e6;
+const LATENCY_SLACK_MS: f64 = 2.0;
 
 /// Simulates a day of 10,000 samples a second in a few minutes.
 #[derive(Debug, clap::Args)]
@@ -63,6 +69,7 @@ pub struct Args {
 /// The final report.
 #[derive(Serialize)]
 struct Report {
+    /// The hours of the day.
     stretches: Vec<Period>,
     /// Rows that were written.
     samples: u64,
@@ -84,11 +91,12 @@ struct Trend {
 }
 
 impl Trend {
-    /// `slack` is the normal fluctuation, which does not count as growth.
+    /// `slack` is the normal fluctuation, which does not count as growth. Nor does a rise of 10 %.
     fn of(values: &[f64], slack: f64) -> Self {
         let peak = |part: &[f64]| part.iter().copied().fold(0.0, f64::max);
         let third = values.len() / 3;
-        let (from, to) = (peak(&values[third..third * 2]), peak(&values[third * 2..]));
+        let from = peak(&values[third..third * 2]);
+        let to = peak(&values[third * 2..]);
         Self { from, to, is_flat: to <= from * 1.1 + slack }
     }
 }
@@ -103,75 +111,32 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
             temporary.path()
         }
     };
-    let scaled = |seconds: u64| (seconds * 1000 * args.seconds / DAY).max(1000);
-    let (keep, rollup) =
-        (format!("{}ms", scaled(4 * 3600)), format!("*={}ms:{}ms", scaled(60), scaled(6 * 3600)));
     let archive = tempfile::tempdir().context("cannot make a folder")?;
-    let tier = format!("{}={}ms", text(archive.path()), scaled(3600));
-    let mut command = std::process::Command::new(binary());
-    command.args(["serve", "-d", text(dir), "--json", "--http", "127.0.0.1:0"]);
-    command.args(["--keep", &keep, "--rollup", &rollup, "--tier", &tier]).args(&args.options);
-    let server = Server::start(&mut command);
+    let server = start_server(args, dir, archive.path());
+
     if !json {
-        println!("{}", Period::HEAD);
+        println!("{}", Period::TABLE_HEADER);
     }
-    let mut writer = Writer::new(&server.http);
-    let hour = Duration::from_secs(args.seconds) / PERIODS as u32;
-    let writes = args.seconds * ROWS_PER_SECOND / PERIODS as u64 / write::ROWS;
-    let mut stretches = Vec::new();
-    let mut previous_end = i64::MIN;
+    let mut simulation = Simulation {
+        writer: Writer::new(&server.http),
+        server_pid: server.process.pid(),
+        dir,
+        archive: archive.path(),
+        hour: Duration::from_secs(args.seconds) / PERIODS as u32,
+        writes_per_hour: args.seconds * ROWS_PER_SECOND / PERIODS as u64 / ROWS_PER_WRITE,
+        previous_hour_end: i64::MIN,
+        sampled_at: Instant::now(),
+    };
+    let mut periods = Vec::new();
     for number in 0..PERIODS {
-        let (begun, mut now) = (Instant::now(), Period::default());
-        let mut sampled = begun;
-        let mut sample = |now: &mut Period| -> anyhow::Result<()> {
-            if sampled.elapsed() >= SAMPLE_INTERVAL {
-                sampled = Instant::now();
-                now.saw(memory(server.process.pid())?, disk_bytes(dir), disk_bytes(archive.path()));
-            }
-            Ok(())
-        };
-        for _ in 0..writes {
-            now.wrote(write::ROWS, writer.write()?);
-            sample(&mut now)?;
-        }
-        let written = Instant::now();
-        let mut flushed = written;
-        loop {
-            sample(&mut now)?;
-            if begun.elapsed() >= hour && processed_until(dir) >= previous_end {
-                break;
-            }
-            ensure!(
-                written.elapsed() < hour + STALL_TIMEOUT,
-                "the tier or the rollups have stalled"
-            );
-            writer.heartbeat()?;
-            if flushed.elapsed() > hour + FLUSH_INTERVAL {
-                writer.flush()?;
-                flushed = Instant::now();
-            }
-            std::thread::sleep(SAMPLE_INTERVAL);
-        }
-        previous_end = writer.last_time();
-        let done = now.end(number);
+        let period = simulation.run_hour(number)?;
         if !json {
-            println!("{done}");
+            println!("{period}");
         }
-        stretches.push(done);
+        periods.push(period);
     }
-    let sizes = |of: fn(&Period) -> u64| -> Vec<f64> {
-        stretches.iter().map(|own| of(own) as f64).collect()
-    };
-    let writes: Vec<f64> = stretches.iter().map(|own| own.p50_ms).collect();
-    let report = Report {
-        samples: stretches.iter().map(|own| own.samples).sum(),
-        of: DAY * RATE,
-        memory: Trend::of(&sizes(|own| own.memory), 32e6),
-        disk: Trend::of(&sizes(|own| own.disk), 32e6),
-        archive: Trend::of(&sizes(|own| own.archive), 32e6),
-        write: Trend::of(&writes, 2.0),
-        stretches,
-    };
+
+    let report = Report::new(periods);
     if json {
         println!("{}", serde_json::to_string(&report)?);
     } else {
@@ -180,7 +145,104 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
     Ok([report.memory, report.disk, report.archive, report.write].iter().all(|trend| trend.is_flat))
 }
 
+/// Starts `tidewire serve`, with durations that are scaled to the run but last at least a second.
+fn start_server(args: &Args, dir: &Path, archive: &Path) -> Server {
+    let scaled_ms = |seconds: u64| (seconds * 1000 * args.seconds / DAY).max(1000);
+    let keep = format!("{}ms", scaled_ms(4 * 3600));
+    let rollup = format!("*={}ms:{}ms", scaled_ms(60), scaled_ms(6 * 3600));
+    let tier = format!("{}={}ms", text(archive), scaled_ms(3600));
+
+    let mut command = std::process::Command::new(binary());
+    command.args(["serve", "-d", text(dir), "--json", "--http", "127.0.0.1:0"]);
+    command.args(["--keep", &keep, "--rollup", &rollup, "--tier", &tier]).args(&args.options);
+    Server::start(&mut command)
+}
+
+/// Loads and measures the server, hour by hour.
+struct Simulation<'a> {
+    writer: Writer,
+    server_pid: i32,
+    /// The recording's folder.
+    dir: &'a Path,
+    /// The tier's folder.
+    archive: &'a Path,
+    /// The least real time that a simulated hour takes.
+    hour: Duration,
+    writes_per_hour: u64,
+    /// No row of the previous hour is later, in ns since the Unix epoch.
+    previous_hour_end: i64,
+    sampled_at: Instant,
+}
+
+impl Simulation<'_> {
+    fn run_hour(&mut self, number: usize) -> anyhow::Result<Period> {
+        let begun = Instant::now();
+        let mut period = Period::default();
+        self.sampled_at = begun;
+
+        for _ in 0..self.writes_per_hour {
+            period.record_write(ROWS_PER_WRITE, self.writer.write()?);
+            self.sample_sizes_if_due(&mut period)?;
+        }
+        self.await_end_of_hour(begun, &mut period)?;
+
+        self.previous_hour_end = self.writer.last_time();
+        Ok(period.finish(number))
+    }
+
+    /// Waits until the hour is over, and the tier and the rollups have the previous one.
+    fn await_end_of_hour(&mut self, begun: Instant, period: &mut Period) -> anyhow::Result<()> {
+        let written_at = Instant::now();
+        let mut flushed_at = written_at;
+        loop {
+            self.sample_sizes_if_due(period)?;
+            if begun.elapsed() >= self.hour && processed_until(self.dir) >= self.previous_hour_end {
+                return Ok(());
+            }
+            ensure!(
+                written_at.elapsed() < self.hour + STALL_TIMEOUT,
+                "the tier or the rollups have stalled"
+            );
+
+            self.writer.heartbeat()?;
+            if flushed_at.elapsed() > self.hour + FLUSH_INTERVAL {
+                self.writer.flush()?;
+                flushed_at = Instant::now();
+            }
+            std::thread::sleep(SAMPLE_INTERVAL);
+        }
+    }
+
+    fn sample_sizes_if_due(&mut self, period: &mut Period) -> anyhow::Result<()> {
+        if self.sampled_at.elapsed() >= SAMPLE_INTERVAL {
+            self.sampled_at = Instant::now();
+            period.record_sizes(
+                memory(self.server_pid)?,
+                disk_bytes(self.dir),
+                disk_bytes(self.archive),
+            );
+        }
+        Ok(())
+    }
+}
+
 impl Report {
+    fn new(periods: Vec<Period>) -> Self {
+        let trend = |value: fn(&Period) -> f64, slack| {
+            let values: Vec<f64> = periods.iter().map(value).collect();
+            Trend::of(&values, slack)
+        };
+        Self {
+            samples: periods.iter().map(|period| period.samples).sum(),
+            of: DAY * RATE,
+            memory: trend(|period| period.memory as f64, SIZE_SLACK_BYTES),
+            disk: trend(|period| period.disk as f64, SIZE_SLACK_BYTES),
+            archive: trend(|period| period.archive as f64, SIZE_SLACK_BYTES),
+            write: trend(|period| period.p50_ms, LATENCY_SLACK_MS),
+            stretches: periods,
+        }
+    }
+
     fn print(&self) {
         println!(
             "\n{} of {} million samples were written: each stands for {:.0}",
@@ -188,36 +250,46 @@ impl Report {
             self.of / 1_000_000,
             self.of as f64 / self.samples.max(1) as f64
         );
-        let all = [
+
+        let trends = [
             ("memory", self.memory, 1e6, "MB"),
             ("disk", self.disk, 1e6, "MB"),
             ("the tier", self.archive, 1e6, "MB"),
             ("a write", self.write, 1.0, "ms"),
         ];
-        for (what, Trend { from, to, is_flat }, unit, name) in all {
+        for (what, Trend { from, to, is_flat }, divisor, unit) in trends {
             let verdict = if is_flat { "flat" } else { "GROWS" };
-            let (from, to) = (from / unit, to / unit);
+            let (from, to) = (from / divisor, to / divisor);
             println!(
-                "{what:8} {verdict}: at most {from:.1} {name} in the second third of the day, {to:.1} {name} in the last"
+                "{what:8} {verdict}: at most {from:.1} {unit} in the second third of the day, {to:.1} {unit} in the last"
             );
         }
     }
 }
 
-/// The time before which all rows are in the tier and in the rollups, in ns since the Unix epoch. The tier counts from its
-/// first volume on: it has nothing to move until the server has flushed once.
+/// The time before which all rows are in the tier and in the rollups, in ns since the Unix epoch.
+/// The tier counts from its first volume on: it has nothing to move until the server has flushed
+/// once.
 fn processed_until(dir: &Path) -> i64 {
-    fn read<T: DeserializeOwned + Default>(file: PathBuf) -> T {
-        let read = std::fs::read(file).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        read.unwrap_or_default()
-    }
-    let moved = read::<Volumes>(dir.join("volumes.json"));
-    let rolled_up = read::<Vec<Rollup>>(dir.join("rollups.json")).into_iter().map(|it| it.until);
-    let moved = moved.iter().map(|it| it.away.map_or(i64::MIN, |_| it.until)).max();
-    rolled_up.min().unwrap_or(i64::MIN).min(moved.unwrap_or(i64::MAX))
+    let volumes: Volumes = read_json_or_default(&dir.join("volumes.json"));
+    let rollups: Vec<Rollup> = read_json_or_default(&dir.join("rollups.json"));
+
+    let moved_until = volumes
+        .iter()
+        .map(|volume| if volume.away.is_some() { volume.until } else { i64::MIN })
+        .max()
+        .unwrap_or(i64::MAX);
+    let rolled_up_until = rollups.iter().map(|rollup| rollup.until).min().unwrap_or(i64::MIN);
+    moved_until.min(rolled_up_until)
 }
 
-/// Anonymous memory of a process, in bytes. Mapped files do not count, since the kernel can reclaim them.
+fn read_json_or_default<T: DeserializeOwned + Default>(file: &Path) -> T {
+    let Ok(bytes) = std::fs::read(file) else { return T::default() };
+    serde_json::from_slice(&bytes).unwrap_or_default()
+}
+
+/// Anonymous memory of a process, in bytes. Mapped files do not count, since the kernel can reclaim
+/// them.
 fn memory(pid: i32) -> anyhow::Result<u64> {
     let kib = memory_kib(pid, "RssAnon");
     kib.map(|kib| kib * 1024)
@@ -230,9 +302,9 @@ mod tests {
 
     #[test]
     fn a_sawtooth_is_flat_and_a_leak_is_not() {
-        let saw: Vec<f64> = (0..90).map(|at| 100.0 + f64::from(at % 13)).collect();
+        let saw: Vec<f64> = (0..90).map(|step| 100.0 + f64::from(step % 13)).collect();
         assert!(Trend::of(&saw, 0.0).is_flat);
-        let leak: Vec<f64> = (0..90).map(|at| 100.0 + f64::from(at % 13 + at)).collect();
+        let leak: Vec<f64> = (0..90).map(|step| 100.0 + f64::from(step % 13 + step)).collect();
         assert!(!Trend::of(&leak, 0.0).is_flat);
     }
 }

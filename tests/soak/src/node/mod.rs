@@ -1,4 +1,5 @@
-//! One process of the soak test: a participant that writes, reads, or both, and reports its statistics on request.
+//! One process of the soak test: a participant that writes, reads, or both, and reports its
+//! statistics on request.
 //!
 //! Requests arrive as words on standard input; responses are JSON lines on standard output.
 
@@ -10,6 +11,7 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, Write};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread::JoinHandle;
 
 use anyhow::{Context, bail};
 use serde::Serialize;
@@ -22,7 +24,6 @@ use pause_monitor::PauseMonitor;
 /// The configuration of a process, as on its command line: `name:shm:dds:writes:reads:queue`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Role {
-    /// Its name.
     pub name: String,
     /// Whether it is on shared memory.
     pub shm: bool,
@@ -37,7 +38,7 @@ pub struct Role {
 }
 
 impl Role {
-    /// For the command line.
+    /// The role as a command-line argument. A queue of 0 stands for the default.
     pub fn text(&self) -> String {
         let Self { name, shm, dds, writes, reads, queue } = self;
         format!("{name}:{shm}:{dds}:{writes}:{reads}:{}", queue.unwrap_or_default())
@@ -45,7 +46,7 @@ impl Role {
 
     /// Whether its samples reach `reader`.
     pub fn reaches(&self, reader: &Self) -> bool {
-        self.writes && reader.reads && (self.shm && reader.shm || self.dds && reader.dds)
+        self.writes && reader.reads && ((self.shm && reader.shm) || (self.dds && reader.dds))
     }
 
     fn parse(text: &str) -> anyhow::Result<Self> {
@@ -69,13 +70,13 @@ impl Role {
 #[derive(Clone, Debug)]
 pub enum Request {
     /// Pause writing and report the writers' statistics.
-    Hold,
+    PauseWriters,
     /// Write one more sample of each topic and report the writers' statistics.
-    Mark,
+    WriteMarkers,
     /// Report the readers' statistics.
-    Stats,
+    ReportReaders,
     /// Resume writing. Readers forget all writers but these.
-    Go(BTreeSet<String>),
+    Resume(BTreeSet<String>),
     /// Exit.
     Quit,
 }
@@ -84,10 +85,10 @@ impl Request {
     /// The request as a line of standard input.
     pub fn text(&self) -> String {
         match self {
-            Self::Hold => "hold".into(),
-            Self::Mark => "mark".into(),
-            Self::Stats => "stats".into(),
-            Self::Go(writers) => {
+            Self::PauseWriters => "hold".into(),
+            Self::WriteMarkers => "mark".into(),
+            Self::ReportReaders => "stats".into(),
+            Self::Resume(writers) => {
                 writers.iter().fold("go".into(), |text, writer| format!("{text} {writer}"))
             }
             Self::Quit => "quit".into(),
@@ -97,10 +98,10 @@ impl Request {
     fn parse(line: &str) -> Option<Self> {
         let mut words = line.split_whitespace();
         Some(match words.next()? {
-            "hold" => Self::Hold,
-            "mark" => Self::Mark,
-            "stats" => Self::Stats,
-            "go" => Self::Go(words.map(str::to_owned).collect()),
+            "hold" => Self::PauseWriters,
+            "mark" => Self::WriteMarkers,
+            "stats" => Self::ReportReaders,
+            "go" => Self::Resume(words.map(str::to_owned).collect()),
             "quit" => Self::Quit,
             _ => return None,
         })
@@ -111,7 +112,8 @@ impl Request {
 fn emit(message: &impl Serialize) {
     let Ok(mut line) = serde_json::to_vec(message) else { return };
     line.push(b'\n');
-    // Write whole lines, since two threads report. A write fails only if the runner is gone, and then this process exits.
+    // Write whole lines, since two threads report. A write fails only if the runner is gone, and
+    // then this process exits.
     let mut out = std::io::stdout().lock();
     let _ = out.write_all(&line).and_then(|()| out.flush());
 }
@@ -120,15 +122,81 @@ fn emit_error(text: String) {
     emit(&Message::Error { text });
 }
 
+/// The reading and the writing thread. Each gets every request, and ignores those of the other.
+#[derive(Default)]
+struct Workers {
+    requests: Vec<Sender<Request>>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Workers {
+    /// A decoded 1 MiB sample is on the stack.
+    const STACK_BYTES: usize = 16 << 20;
+
+    fn spawn(
+        &mut self,
+        name: &str,
+        work: impl FnOnce(Receiver<Request>) + Send + 'static,
+    ) -> std::io::Result<()> {
+        let (sender, receiver) = channel();
+        self.requests.push(sender);
+        let thread = std::thread::Builder::new().name(name.into()).stack_size(Self::STACK_BYTES);
+        self.threads.push(thread.spawn(move || work(receiver))?);
+        Ok(())
+    }
+
+    fn broadcast(&self, request: &Request) {
+        for worker in &self.requests {
+            // `join` reports a thread that has panicked.
+            let _ = worker.send(request.clone());
+        }
+    }
+
+    /// Ends the threads by closing their channels.
+    fn join(self) -> std::thread::Result<()> {
+        drop(self.requests);
+        self.threads.into_iter().try_for_each(JoinHandle::join)
+    }
+}
+
 /// Runs a role until `Quit` arrives or the runner exits.
 pub fn run(role: &str, domain: u16) -> anyhow::Result<()> {
     // A stopped process would outlive the runner, since it cannot notice the end of its input.
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
-    let filter = tracing_subscriber::EnvFilter::try_from_default_env()
-        // RustDDS logs every retransmission of a large sample, thousands of times.
-        .unwrap_or_else(|_| "warn,rustdds=error,rustdds::structure::sequence_number=off".into());
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
+    init_logging();
     let role = Role::parse(role)?;
+    let bus = join_bus(&role, domain)?;
+
+    let pause_monitor = Arc::new(PauseMonitor::start()?);
+    let mut workers = Workers::default();
+    let mut writer_guids = Vec::new();
+    if role.reads {
+        let mut readers = read::Readers::open(&bus, &topics(), role.queue, pause_monitor.clone())?;
+        workers.spawn("soak-read", move |requests| readers.run(&requests))?;
+    }
+    if role.writes {
+        let mut writers = write::Writers::open(&bus, &role.name, &topics(), pause_monitor)?;
+        writer_guids = writers.guids();
+        workers.spawn("soak-write", move |requests| writers.run(&requests))?;
+    }
+    emit(&Message::Up { writers: writer_guids });
+
+    forward_requests(&bus, &workers)?;
+    if workers.join().is_err() {
+        bail!("a thread of `{}` has panicked", role.name);
+    }
+    Ok(())
+}
+
+fn init_logging() {
+    // RustDDS logs every retransmission of a large sample, thousands of times.
+    let default = "warn,rustdds=error,rustdds::structure::sequence_number=off";
+    let filter =
+        tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| default.into());
+    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
+}
+
+fn join_bus(role: &Role, domain: u16) -> anyhow::Result<Participant> {
     let bus = Participant::builder()
         .domain(domain)
         .name(format!("soak/{}", role.name))
@@ -138,45 +206,20 @@ pub fn run(role: &str, domain: u16) -> anyhow::Result<()> {
     if bus.transports().shm != role.shm {
         bail!("shared memory does not start");
     }
-    let pause_monitor = Arc::new(PauseMonitor::start()?);
-    let mut workers = Vec::new();
-    let mut requests: Vec<Sender<Request>> = Vec::new();
-    let mut work = |name: &str, run: Box<dyn FnOnce(Receiver<Request>) + Send>| {
-        let (send, receive) = channel();
-        requests.push(send);
-        // A decoded 1 MiB sample is on the stack.
-        let thread = std::thread::Builder::new().name(name.into()).stack_size(16 << 20);
-        workers.push(thread.spawn(move || run(receive))?);
-        anyhow::Ok(())
-    };
-    let mut writers = Vec::new();
-    if role.reads {
-        let mut reading = read::Readers::open(&bus, &topics(), role.queue, pause_monitor.clone())?;
-        work("soak-read", Box::new(move |requests| reading.run(&requests)))?;
-    }
-    if role.writes {
-        let mut writing = write::Writers::open(&bus, &role.name, &topics(), pause_monitor)?;
-        writers = writing.guids();
-        work("soak-write", Box::new(move |requests| writing.run(&requests)))?;
-    }
-    emit(&Message::Up { writers });
+    Ok(bus)
+}
+
+/// Passes the requests on standard input to the workers, and checks the bus's health at each.
+fn forward_requests(bus: &Participant, workers: &Workers) -> anyhow::Result<()> {
     for line in std::io::stdin().lock().lines() {
         let line = line?;
         let Some(request) = Request::parse(&line) else { bail!("invalid request: `{line}`") };
         if let Err(error) = bus.check() {
             emit_error(error.to_string());
         }
-        for worker in &requests {
-            let _ = worker.send(request.clone());
-        }
+        workers.broadcast(&request);
         if matches!(request, Request::Quit) {
             break;
-        }
-    }
-    drop(requests);
-    for worker in workers {
-        if worker.join().is_err() {
-            bail!("a thread of `{}` has panicked", role.name);
         }
     }
     Ok(())
@@ -200,10 +243,14 @@ mod tests {
         let role = Role { queue: None, ..role };
         assert_eq!(Role::parse(&role.text()).unwrap(), role);
         assert!(Role::parse("a:b").is_err());
-        let go = Request::Go(["x".to_owned(), "y".to_owned()].into());
-        let Some(Request::Go(writers)) = Request::parse(&go.text()) else { panic!("not parsed") };
+        let resume = Request::Resume(["x".to_owned(), "y".to_owned()].into());
+        let Some(Request::Resume(writers)) = Request::parse(&resume.text()) else {
+            panic!("not parsed")
+        };
         assert_eq!(writers.len(), 2);
-        for request in [Request::Hold, Request::Mark, Request::Stats, Request::Quit] {
+        for request in
+            [Request::PauseWriters, Request::WriteMarkers, Request::ReportReaders, Request::Quit]
+        {
             assert_eq!(Request::parse(&request.text()).unwrap().text(), request.text());
         }
     }

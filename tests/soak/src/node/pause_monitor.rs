@@ -1,7 +1,7 @@
 //! Measures pauses of this process: stopped by a signal, or starved of CPU.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 /// Interval between clock reads.
@@ -11,35 +11,41 @@ const SLACK: Duration = Duration::from_millis(30);
 
 /// A thread that only reads the clock. A late tick means that the whole process was paused.
 pub struct PauseMonitor {
-    counters: Arc<Counters>,
+    counters: Arc<PauseCounters>,
 }
 
 #[derive(Default)]
-struct Counters {
+struct PauseCounters {
     /// Total pause time, in ns.
     total: AtomicU64,
     /// The longest pause since the last reset, in ns.
     longest: AtomicU64,
 }
 
+/// Ticks until the monitor is dropped.
+fn count_pauses(counters: &Weak<PauseCounters>) {
+    let mut last_tick = Instant::now();
+    loop {
+        std::thread::sleep(TICK);
+        let Some(counters) = counters.upgrade() else { return };
+
+        let delay = last_tick.elapsed().saturating_sub(TICK);
+        last_tick = Instant::now();
+        if delay > SLACK {
+            let pause_ns = delay.as_nanos() as u64;
+            counters.total.fetch_add(pause_ns, Ordering::AcqRel);
+            counters.longest.fetch_max(pause_ns, Ordering::AcqRel);
+        }
+    }
+}
+
 impl PauseMonitor {
     pub fn start() -> std::io::Result<Self> {
-        let counters = Arc::<Counters>::default();
+        let counters = Arc::<PauseCounters>::default();
         let weak = Arc::downgrade(&counters);
-        std::thread::Builder::new().name("soak-freeze".into()).spawn(move || {
-            let mut last = Instant::now();
-            loop {
-                std::thread::sleep(TICK);
-                let Some(counters) = weak.upgrade() else { return };
-                let late = last.elapsed().saturating_sub(TICK);
-                last = Instant::now();
-                if late > SLACK {
-                    let late = late.as_nanos() as u64;
-                    counters.total.fetch_add(late, Ordering::AcqRel);
-                    counters.longest.fetch_max(late, Ordering::AcqRel);
-                }
-            }
-        })?;
+        std::thread::Builder::new()
+            .name("soak-freeze".into())
+            .spawn(move || count_pauses(&weak))?;
         Ok(Self { counters })
     }
 
@@ -48,9 +54,8 @@ impl PauseMonitor {
         Duration::from_nanos(self.counters.total.load(Ordering::Acquire))
     }
 
-    /// Returns the longest pause and resets it.
-    pub fn take_longest(&self) -> Duration {
-        Duration::from_nanos(self.counters.longest.swap(0, Ordering::AcqRel))
+    pub fn reset_longest(&self) {
+        self.counters.longest.store(0, Ordering::Release);
     }
 
     /// The longest pause since the last reset.
@@ -60,14 +65,17 @@ impl PauseMonitor {
 
     /// How long `work` took, excluding pauses.
     pub fn time<R>(&self, work: impl FnOnce() -> R) -> (R, Duration) {
-        let (frozen, start) = (self.total(), Instant::now());
-        let done = work();
+        let paused_before = self.total();
+        let start = Instant::now();
+        let result = work();
         let took = start.elapsed();
+
+        // Work this short holds no pause that matters.
         if took < 5 * TICK {
-            return (done, took);
+            return (result, took);
         }
         // The monitor thread may not have run yet since the process resumed.
         std::thread::sleep(3 * TICK);
-        (done, took.saturating_sub(self.total().saturating_sub(frozen)))
+        (result, took.saturating_sub(self.total().saturating_sub(paused_before)))
     }
 }

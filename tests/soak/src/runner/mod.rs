@@ -1,4 +1,8 @@
-//! Runs the processes, injects faults, and audits the sample counts periodically.
+//! Runs the processes of the soak test, injects faults, and audits the sample counts periodically.
+//!
+//! A [`Slot`] holds the current process of one role. Periods of faults, which the [`Plan`] draws
+//! from a seed, alternate with checkpoints, at which all processes run and the [`Audit`] compares
+//! what was written with what was read.
 
 mod checkpoint;
 mod plan;
@@ -7,7 +11,7 @@ mod resources;
 mod slot;
 mod stacks;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -19,7 +23,7 @@ use crate::stats::Audit;
 use crate::topics::{Topic, topics};
 use plan::Plan;
 use report::Report;
-use resources::{Series, ShmFiles};
+use resources::{ResourceHistory, ShmFiles};
 use slot::Slot;
 
 /// Interval between audits.
@@ -30,34 +34,37 @@ pub struct Runner {
     topics: Vec<Topic>,
     slots: Vec<Slot>,
     audit: Audit,
-    store: ShmFiles,
-    series: Series,
+    shm_files: ShmFiles,
+    resources: ResourceHistory,
     report: Report,
 }
 
-/// The processes. Three get no faults and are watched for leaks: one on both transports and one on each.
-fn roles() -> Vec<(Role, bool)> {
-    const BOTH: (bool, bool) = (true, true);
-    const SHM_ONLY: (bool, bool) = (true, false);
-    const DDS_ONLY: (bool, bool) = (false, true);
-    let role = |name: &str, (shm, dds), (writes, reads), queue| Role {
-        name: name.into(),
-        shm,
-        dds,
-        writes,
-        reads,
-        queue,
-    };
-    vec![
-        (role("anchor", BOTH, (true, true), None), false),
-        (role("near-anchor", SHM_ONLY, (true, true), None), false),
-        (role("far-anchor", DDS_ONLY, (true, true), None), false),
-        (role("writer", BOTH, (true, false), None), true),
-        (role("reader", BOTH, (false, true), None), true),
-        (role("narrow", SHM_ONLY, (false, true), Some(16)), true),
-        (role("mixed", BOTH, (true, true), None), true),
-        (role("far", DDS_ONLY, (true, true), None), true),
-    ]
+/// A role that writes and reads on both transports.
+fn full_role(name: &str) -> Role {
+    Role { name: name.into(), shm: true, dds: true, writes: true, reads: true, queue: None }
+}
+
+fn slots(domain: u16, shm_dir: &Path, logs: &Path) -> Vec<Slot> {
+    // The anchors get no faults, and are watched for leaks.
+    let anchors = [
+        full_role("anchor"),
+        Role { dds: false, ..full_role("near-anchor") },
+        Role { shm: false, ..full_role("far-anchor") },
+    ];
+    let victims = [
+        Role { reads: false, ..full_role("writer") },
+        Role { writes: false, ..full_role("reader") },
+        Role { dds: false, writes: false, queue: Some(16), ..full_role("narrow") },
+        full_role("mixed"),
+        Role { shm: false, ..full_role("far") },
+    ];
+
+    let mut slots = Vec::new();
+    for role in anchors.iter().chain(&victims) {
+        let gets_faults = victims.contains(role);
+        slots.push(Slot::new(role.clone(), gets_faults, domain, shm_dir, logs));
+    }
+    slots
 }
 
 /// Runs for `seconds` and returns whether all checks passed.
@@ -67,19 +74,17 @@ pub fn run(seconds: u64, seed: Option<u64>, json: bool) -> anyhow::Result<bool> 
     let shm_dir = PathBuf::from(format!("/dev/shm/tidewire-soak-{}", std::process::id()));
     let logs = std::env::temp_dir().join(format!("tidewire-soak-{}", std::process::id()));
     std::fs::create_dir_all(&logs).with_context(|| format!("cannot make {}", logs.display()))?;
-    let slots = roles()
-        .into_iter()
-        .map(|(role, gets_faults)| Slot::new(role, gets_faults, domain, &shm_dir, &logs))
-        .collect();
+
     let mut runner = Runner {
         topics: topics(),
-        slots,
+        slots: slots(domain, &shm_dir, &logs),
         audit: Audit::default(),
-        store: ShmFiles::new(&shm_dir, domain),
-        series: Series::default(),
+        shm_files: ShmFiles::new(&shm_dir, domain),
+        resources: ResourceHistory::default(),
         report: Report::new(seed, json),
     };
     let mut plan = Plan::new(StdRng::seed_from_u64(seed));
+
     runner.report.begin(seconds, domain, &logs);
     let deadline = Instant::now() + Duration::from_secs(seconds);
     let mut passed = runner.checkpoint()?;
@@ -87,8 +92,8 @@ pub fn run(seconds: u64, seed: Option<u64>, json: bool) -> anyhow::Result<bool> 
         runner.inject_faults(&mut plan, AUDIT_INTERVAL)?;
         passed = runner.checkpoint()?;
     }
-    let ended = runner.end();
-    let passed = runner.report.finish(&runner.series, &runner.audit, passed, ended);
+    let shutdown_failures = runner.end();
+    let passed = runner.report.finish(&runner.resources, &runner.audit, passed, shutdown_failures);
     if passed {
         // Keep the logs of a failed run.
         let _ = std::fs::remove_dir_all(&logs);
@@ -101,30 +106,29 @@ impl Runner {
     fn inject_faults(&mut self, plan: &mut Plan, window: Duration) -> anyhow::Result<()> {
         let end = Instant::now() + window;
         while Instant::now() < end {
-            plan.step(&mut self.slots, &mut self.report.faults)?;
-            for (writer, shm, counter) in plan.refused.drain(..) {
-                self.audit.refuse(&writer, shm, counter);
+            for write in plan.step(&mut self.slots, &mut self.report.faults)? {
+                self.audit.record_refused(write);
             }
             self.poll();
             std::thread::sleep(Duration::from_millis(20));
         }
-        plan.rest();
+        plan.make_next_fault_due();
         Ok(())
     }
 
     /// Handles the unsolicited messages of the processes.
     fn poll(&mut self) {
         for slot in &mut self.slots {
-            for (writer, counter) in slot.poll(&mut self.report.failures) {
-                self.audit.refuse(&writer, slot.role.shm, counter);
+            for write in slot.poll(&mut self.report.failures) {
+                self.audit.record_refused(write);
             }
         }
     }
 
     /// Shuts down all processes and returns a message for each error or leftover.
     fn end(&mut self) -> Vec<String> {
-        let mut left: Vec<String> = self.slots.iter_mut().filter_map(Slot::end).collect();
-        left.extend(self.store.files().map(|path| format!("{} is left", path.display())));
-        left
+        let mut failures: Vec<String> = self.slots.iter_mut().filter_map(Slot::end).collect();
+        failures.extend(self.shm_files.files().map(|path| format!("{} is left", path.display())));
+        failures
     }
 }

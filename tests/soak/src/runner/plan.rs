@@ -1,5 +1,9 @@
 //! A random fault schedule, reproducible from its seed.
+//!
+//! About once a second one process is killed, stopped or shut down, and gets a time at which it
+//! recovers. The order of the random draws is part of what a seed means.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use rand::Rng;
@@ -8,6 +12,7 @@ use rand::seq::IndexedRandom;
 use serde::Serialize;
 
 use super::slot::Slot;
+use crate::stats::RefusedWrite;
 
 /// Counts of injected faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -24,85 +29,136 @@ pub struct Faults {
     pub restarted: u64,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum FaultKind {
+    Kill,
+    /// SIGSTOP, and later SIGCONT.
+    Stop,
+    /// Kills the process, and then its successor while that starts.
+    KillYoung,
+    /// A clean shutdown.
+    Restart,
+}
+
+/// A stop is twice as likely as each other fault.
+const FAULT_MIX: [FaultKind; 5] =
+    [FaultKind::Kill, FaultKind::Stop, FaultKind::Stop, FaultKind::KillYoung, FaultKind::Restart];
+
+struct Fault {
+    kind: FaultKind,
+    /// How long a stop lasts.
+    stop_time: Duration,
+    /// How long the successor lives in [`FaultKind::KillYoung`].
+    young_lifetime: Duration,
+    /// How long the role is without a process after a kill or a shutdown.
+    downtime: Duration,
+}
+
+impl Fault {
+    /// Returns the timed-out writes of the processes that the fault has ended.
+    fn inject(&self, slot: &mut Slot, counts: &mut Faults) -> anyhow::Result<Vec<RefusedWrite>> {
+        let refused = match self.kind {
+            // The process resumes when that is due.
+            FaultKind::Stop | FaultKind::Restart if slot.is_stopped() => return Ok(Vec::new()),
+            FaultKind::Stop => {
+                counts.stopped += 1;
+                slot.stop()?;
+                slot.recover_at = Some(Instant::now() + self.stop_time);
+                return Ok(Vec::new());
+            }
+            FaultKind::KillYoung => {
+                counts.killed_young += 1;
+                let mut refused = slot.kill()?;
+                slot.start()?;
+                std::thread::sleep(self.young_lifetime);
+                refused.extend(slot.kill()?);
+                refused
+            }
+            FaultKind::Restart if slot.is_up() => {
+                counts.restarted += 1;
+                slot.quit()?
+            }
+            FaultKind::Kill if slot.is_stopped() => {
+                counts.killed_stopped += 1;
+                slot.kill()?
+            }
+            // A process that is still starting is killed instead of shut down.
+            FaultKind::Kill | FaultKind::Restart => {
+                counts.killed += 1;
+                slot.kill()?
+            }
+        };
+        slot.recover_at = Some(Instant::now() + self.downtime);
+        Ok(refused)
+    }
+}
+
+/// Resumes or restarts the processes whose fault is over.
+fn recover_due(slots: &mut [Slot], now: Instant) -> anyhow::Result<()> {
+    for slot in slots.iter_mut().filter(|slot| slot.recover_at.is_some_and(|due| due <= now)) {
+        slot.recover_at = None;
+        if slot.is_stopped() {
+            slot.resume()?;
+        } else {
+            slot.start()?;
+        }
+    }
+    Ok(())
+}
+
 /// Schedules the faults.
 pub struct Plan {
     random: StdRng,
-    next: Instant,
-    /// Timed-out writes of processes that have exited.
-    pub refused: Vec<(String, bool, u64)>,
+    next_fault_at: Instant,
 }
 
 impl Plan {
     pub fn new(random: StdRng) -> Self {
-        Self { random, next: Instant::now(), refused: Vec::new() }
+        Self { random, next_fault_at: Instant::now() }
     }
 
-    /// Injects the faults and recoveries that are due.
-    pub fn step(&mut self, slots: &mut [Slot], faults: &mut Faults) -> anyhow::Result<()> {
+    /// Injects the faults and recoveries that are due. Returns the timed-out writes of the
+    /// processes that it has ended.
+    pub fn step(
+        &mut self,
+        slots: &mut [Slot],
+        counts: &mut Faults,
+    ) -> anyhow::Result<Vec<RefusedWrite>> {
         let now = Instant::now();
-        for slot in slots.iter_mut().filter(|slot| slot.resume.is_some_and(|at| at <= now)) {
-            slot.resume = None;
-            if slot.is_stopped() {
-                slot.resume()?;
-            } else {
-                slot.start()?;
-            }
+        recover_due(slots, now)?;
+        if now < self.next_fault_at {
+            return Ok(Vec::new());
         }
-        if now < self.next {
-            return Ok(());
-        }
-        self.next = now + Duration::from_millis(self.random.random_range(300..1800));
-        let mut free: Vec<_> =
+        self.next_fault_at = now + self.draw_millis(300..1800);
+
+        let mut candidates: Vec<_> =
             slots.iter_mut().filter(|slot| slot.gets_faults && slot.is_alive()).collect();
-        let index = self.random.random_range(0..free.len().max(1));
-        let Some(slot) = free.get_mut(index) else { return Ok(()) };
-        let kinds = ["kill", "stop", "stop", "young", "restart"];
-        let mut kind = kinds.choose(&mut self.random).copied().unwrap_or("stop");
-        // A killed DDS-only process is detected only when its lease expires, and writes time out until then.
-        if !slot.role.shm && kind != "restart" && self.random.random_bool(0.9) {
-            kind = "stop";
+        let index = self.random.random_range(0..candidates.len().max(1));
+        let Some(slot) = candidates.get_mut(index) else { return Ok(Vec::new()) };
+        self.draw_fault(slot).inject(slot, counts)
+    }
+
+    fn draw_fault(&mut self, slot: &Slot) -> Fault {
+        let mut kind = FAULT_MIX.choose(&mut self.random).copied().unwrap_or(FaultKind::Stop);
+        // A DDS-only process is rarely killed: that is detected only when its lease expires, and
+        // writes time out until then.
+        if !slot.role.shm && kind != FaultKind::Restart && self.random.random_bool(0.9) {
+            kind = FaultKind::Stop;
         }
-        let later = |millis: u64| Some(Instant::now() + Duration::from_millis(millis));
-        let (pause, short) = (self.random.random_range(50..5000), self.random.random_range(0..120));
-        let back = self.random.random_range(0..2000);
-        let shm = slot.role.shm;
-        let refused = match (kind, slot.is_stopped()) {
-            ("stop", false) => {
-                faults.stopped += 1;
-                slot.stop()?;
-                slot.resume = later(pause);
-                Vec::new()
-            }
-            // It resumes when it is due.
-            ("stop" | "restart", true) => Vec::new(),
-            ("young", _) => {
-                faults.killed_young += 1;
-                let mut refused = slot.kill()?;
-                slot.start()?;
-                std::thread::sleep(Duration::from_millis(short));
-                refused.extend(slot.kill()?);
-                slot.resume = later(back);
-                refused
-            }
-            ("restart", false) if slot.is_up() => {
-                faults.restarted += 1;
-                let refused = slot.quit()?;
-                slot.resume = later(back);
-                refused
-            }
-            (_, stopped) => {
-                *(if stopped { &mut faults.killed_stopped } else { &mut faults.killed }) += 1;
-                let refused = slot.kill()?;
-                slot.resume = later(back);
-                refused
-            }
-        };
-        self.refused.extend(refused.into_iter().map(|(writer, counter)| (writer, shm, counter)));
-        Ok(())
+        Fault {
+            kind,
+            stop_time: self.draw_millis(50..5000),
+            young_lifetime: self.draw_millis(0..120),
+            downtime: self.draw_millis(0..2000),
+        }
+    }
+
+    fn draw_millis(&mut self, range: Range<u64>) -> Duration {
+        Duration::from_millis(self.random.random_range(range))
     }
 
     /// After a while without faults the next one may come at once.
-    pub fn rest(&mut self) {
-        self.next = Instant::now();
+    pub fn make_next_fault_due(&mut self) {
+        self.next_fault_at = Instant::now();
     }
 }

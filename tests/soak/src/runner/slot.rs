@@ -1,9 +1,12 @@
-//! A role, and the process that currently runs it.
+//! A slot is a role of the soak test, and the child process that currently runs it, if any.
+//!
+//! The runner kills, stops (SIGSTOP) and restarts the process. Requests go to its standard input,
+//! and [`Slot::poll`] collects the JSON lines with which it answers.
 
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
@@ -12,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::stacks;
 use crate::node::{Request, Role};
-use crate::stats::{Message, Read, Written};
+use crate::stats::{Message, ReaderStats, RefusedWrite, WriterStats};
 
 /// Time allowed for a process to start, respond or exit on a loaded machine.
 pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -28,27 +31,44 @@ pub struct Slot {
     /// Whether it was stopped or started since the last audit.
     pub disturbed: bool,
     /// When it is due to resume or restart.
-    pub resume: Option<Instant>,
+    pub recover_at: Option<Instant>,
+}
+
+/// A process's response to `ReportReaders`.
+#[derive(Clone, Default)]
+pub struct ReadersReport {
+    pub by_topic: Vec<ReaderStats>,
+    /// The longest pause of the process since the last audit.
+    pub longest_pause: Duration,
 }
 
 struct Process {
+    /// Whether it is on shared memory.
+    shm: bool,
     child: Child,
     requests: ChildStdin,
     lines: Receiver<String>,
     /// GUIDs of its writers by topic, when it is up.
-    up: Option<Vec<String>>,
+    writer_guids: Option<Vec<String>>,
     stopped: bool,
-    written: Option<Vec<Written>>,
-    read: Option<(Vec<Read>, Duration)>,
-    refused: Vec<(String, u64)>,
+    writer_stats: Option<Vec<WriterStats>>,
+    readers_report: Option<ReadersReport>,
+    refused: Vec<RefusedWrite>,
     errors: Vec<String>,
 }
 
 impl Slot {
     pub fn new(role: Role, gets_faults: bool, domain: u16, shm_dir: &Path, logs: &Path) -> Self {
-        let (shm_dir, logs) = (shm_dir.to_owned(), logs.to_owned());
-        let (process, disturbed, resume) = (None, false, None);
-        Self { role, gets_faults, domain, shm_dir, logs, process, disturbed, resume }
+        Self {
+            role,
+            gets_faults,
+            domain,
+            shm_dir: shm_dir.to_owned(),
+            logs: logs.to_owned(),
+            process: None,
+            disturbed: false,
+            recover_at: None,
+        }
     }
 
     pub fn is_alive(&self) -> bool {
@@ -78,24 +98,18 @@ impl Slot {
             .stderr(log)
             .spawn()
             .with_context(|| format!("cannot start `{}`", self.role.name))?;
-        let (requests, out) = (child.stdin.take(), child.stdout.take());
-        let (Some(requests), Some(out)) = (requests, out) else { bail!("no pipes") };
-        let (send, lines) = channel();
-        std::thread::Builder::new().name("soak-lines".into()).spawn(move || {
-            for line in BufReader::new(out).lines().map_while(Result::ok) {
-                if send.send(line).is_err() {
-                    return;
-                }
-            }
-        })?;
+        let requests = child.stdin.take().context("no pipes")?;
+        let lines = read_lines_on_thread(child.stdout.take().context("no pipes")?)?;
+
         self.process = Some(Process {
+            shm: self.role.shm,
             child,
             requests,
             lines,
-            up: None,
+            writer_guids: None,
             stopped: false,
-            written: None,
-            read: None,
+            writer_stats: None,
+            readers_report: None,
             refused: Vec::new(),
             errors: Vec::new(),
         });
@@ -104,9 +118,9 @@ impl Slot {
     }
 
     /// Handles the messages of the process and returns its timed-out writes.
-    pub fn poll(&mut self, failures: &mut Vec<String>) -> Vec<(String, u64)> {
+    pub fn poll(&mut self, failures: &mut Vec<String>) -> Vec<RefusedWrite> {
         let Some(process) = &mut self.process else { return Vec::new() };
-        process.listen();
+        process.handle_pending_lines();
         for error in process.errors.drain(..).map(|error| format!("{}: {error}", self.role.name)) {
             // Report a recurring error only once.
             if !failures.contains(&error) {
@@ -139,7 +153,7 @@ impl Slot {
     }
 
     /// Sends SIGKILL and returns the timed-out writes so far.
-    pub fn kill(&mut self) -> anyhow::Result<Vec<(String, u64)>> {
+    pub fn kill(&mut self) -> anyhow::Result<Vec<RefusedWrite>> {
         self.signal(Signal::KILL)?;
         let Some(mut process) = self.process.take() else { return Ok(Vec::new()) };
         process.child.wait()?;
@@ -148,18 +162,15 @@ impl Slot {
     }
 
     /// Shuts it down cleanly and returns the timed-out writes so far.
-    pub fn quit(&mut self) -> anyhow::Result<Vec<(String, u64)>> {
+    pub fn quit(&mut self) -> anyhow::Result<Vec<RefusedWrite>> {
         self.request(&Request::Quit);
         let Some(mut process) = self.process.take() else { return Ok(Vec::new()) };
         let deadline = Instant::now() + PROCESS_TIMEOUT;
         while process.child.try_wait()?.is_none() {
             if Instant::now() > deadline {
-                let stacks = self.logs.join(format!("{}.stacks", self.role.name));
-                let dump = stacks::write(process.child.id(), &stacks);
+                let traces = self.dump_stacks(process.child.id());
                 let _ = process.child.kill();
                 let _ = process.child.wait();
-                let traces =
-                    dump.map_or_else(|error| error.to_string(), |()| stacks.display().to_string());
                 bail!(
                     "{} did not exit within {PROCESS_TIMEOUT:?}; its stack traces: {traces}",
                     self.role.name
@@ -175,15 +186,21 @@ impl Slot {
         Ok(process.refused)
     }
 
-    /// Shuts it down for good and reports any errors.
+    /// Returns the path of the dump, or why there is none.
+    fn dump_stacks(&self, pid: u32) -> String {
+        let path = self.logs.join(format!("{}.stacks", self.role.name));
+        match stacks::write(pid, &path) {
+            Ok(()) => path.display().to_string(),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    /// Shuts the process down for good, and returns a message if that fails.
     pub fn end(&mut self) -> Option<String> {
         if self.is_stopped() {
             let _ = self.resume();
         }
-        match self.is_alive() {
-            true => self.quit().err().map(|error| error.to_string()),
-            false => None,
-        }
+        self.quit().err().map(|error| error.to_string())
     }
 
     fn signal(&self, signal: Signal) -> anyhow::Result<()> {
@@ -198,10 +215,12 @@ impl Slot {
     /// Sends a request. If the process has just exited, [`poll`](Self::poll) detects that.
     pub fn request(&mut self, request: &Request) {
         let Some(process) = &mut self.process else { return };
+
+        // Forget the previous response, so that the runner can wait for the new one.
         match request {
-            Request::Hold | Request::Mark => process.written = None,
-            Request::Stats => process.read = None,
-            Request::Go(_) | Request::Quit => (),
+            Request::PauseWriters | Request::WriteMarkers => process.writer_stats = None,
+            Request::ReportReaders => process.readers_report = None,
+            Request::Resume(_) | Request::Quit => (),
         }
         let _ = writeln!(process.requests, "{}", request.text())
             .and_then(|()| process.requests.flush());
@@ -214,22 +233,22 @@ impl Slot {
 
     /// GUIDs of its writers by topic, when it is up.
     pub fn writers(&self) -> Option<&Vec<String>> {
-        self.process.as_ref()?.up.as_ref()
+        self.process.as_ref()?.writer_guids.as_ref()
     }
 
-    /// The response to the last `Hold` or `Mark`.
-    pub fn written(&self) -> Option<&Vec<Written>> {
-        self.process.as_ref()?.written.as_ref()
+    /// The response to the last `PauseWriters` or `WriteMarkers`.
+    pub fn writer_stats(&self) -> Option<&Vec<WriterStats>> {
+        self.process.as_ref()?.writer_stats.as_ref()
     }
 
-    /// The response to the last `Stats`.
-    pub fn read(&self) -> Option<&(Vec<Read>, Duration)> {
-        self.process.as_ref()?.read.as_ref()
+    /// The response to the last `ReportReaders`.
+    pub fn readers_report(&self) -> Option<&ReadersReport> {
+        self.process.as_ref()?.readers_report.as_ref()
     }
 }
 
 impl Process {
-    fn listen(&mut self) {
+    fn handle_pending_lines(&mut self) {
         while let Ok(line) = self.lines.try_recv() {
             self.handle_line(&line);
         }
@@ -244,17 +263,33 @@ impl Process {
 
     fn handle_line(&mut self, line: &str) {
         match serde_json::from_str(line) {
-            Ok(Message::Up { writers }) => self.up = Some(writers),
-            Ok(Message::Refused { writer, counter }) => self.refused.push((writer, counter)),
+            Ok(Message::Up { writers }) => self.writer_guids = Some(writers),
+            Ok(Message::Refused { writer, counter }) => {
+                self.refused.push(RefusedWrite { writer, shm: self.shm, counter })
+            }
             Ok(Message::Error { text }) => self.errors.push(text),
-            Ok(Message::Written { all_stats }) => self.written = Some(all_stats),
-            Ok(Message::Read { all_stats, frozen_ns }) => {
-                self.read = Some((all_stats, Duration::from_nanos(frozen_ns)));
+            Ok(Message::WriterStats { all_stats }) => self.writer_stats = Some(all_stats),
+            Ok(Message::ReaderStats { all_stats, frozen_ns }) => {
+                let longest_pause = Duration::from_nanos(frozen_ns);
+                self.readers_report = Some(ReadersReport { by_topic: all_stats, longest_pause });
             }
             // The last line of a killed process may be truncated.
             Err(_) => (),
         }
     }
+}
+
+/// The channel closes when the output ends.
+fn read_lines_on_thread(output: ChildStdout) -> std::io::Result<Receiver<String>> {
+    let (sender, lines) = channel();
+    std::thread::Builder::new().name("soak-lines".into()).spawn(move || {
+        for line in BufReader::new(output).lines().map_while(Result::ok) {
+            if sender.send(line).is_err() {
+                return;
+            }
+        }
+    })?;
+    Ok(lines)
 }
 
 impl Drop for Slot {

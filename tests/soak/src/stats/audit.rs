@@ -1,7 +1,8 @@
 //! Compares the sample counts of writers and readers.
 //!
-//! Samples "between live endpoints" run from the first one that a reader took from a writer to the last one written, with both
-//! alive at the audit. A RELIABLE reader receives each of them once and in order, except:
+//! Samples "between live endpoints" run from the first one that a reader took from a writer to the
+//! last one written, with both alive at the audit. A RELIABLE reader receives each of them once and
+//! in order, except:
 //! - over DDS, those whose write failed with [`WriteError::Timeout`], and a few samples
 //!   of 1 MiB, which `lost` counts and the runner limits (`docs/concepts/dds.md`);
 //! - on shared memory, those that found the reader's queue full for `max_blocking_time` because it
@@ -12,19 +13,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Read, Written};
-use crate::topics::{DEPTH, Form, MAX_BLOCKING, Topic};
+use super::{ReaderStats, RefusedWrite, Track, WriterStats};
+use crate::topics::{EVENT_DEPTH, MAX_BLOCKING, SampleForm, Topic};
 
-/// Time a write may take on top of each transport's blocking time: encoding, copying, and scheduling on a loaded machine. Pauses
-/// of the whole process do not count.
+/// Time a write may take on top of each transport's blocking time: encoding, copying, and
+/// scheduling on a loaded machine. Pauses of the whole process do not count.
 const MARGIN: Duration = Duration::from_secs(1);
 
 /// The state of one process at an audit.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
-    /// Its name.
     pub name: String,
-    /// Its process id.
     pub pid: u32,
     /// Whether it is on shared memory.
     pub shm: bool,
@@ -35,9 +34,25 @@ pub struct Snapshot {
     /// Its longest pause since the last audit.
     pub frozen: Duration,
     /// What it wrote.
-    pub written: Vec<Written>,
+    pub written: Vec<WriterStats>,
     /// What it read.
-    pub read: Vec<Read>,
+    pub read: Vec<ReaderStats>,
+}
+
+impl Snapshot {
+    fn shares_transport_with(&self, other: &Self) -> bool {
+        (self.shm && other.shm) || (self.dds && other.dds)
+    }
+}
+
+/// A writer and a reader of one topic that reach each other, with their processes.
+#[derive(Clone, Copy)]
+struct EndpointPair<'a> {
+    topic: &'a Topic,
+    writer: &'a Snapshot,
+    written: &'a WriterStats,
+    reader: &'a Snapshot,
+    read: &'a ReaderStats,
 }
 
 /// State that is carried from one audit to the next.
@@ -46,13 +61,14 @@ pub struct Audit {
     /// Each writer's timed-out samples, by GUID.
     refused: BTreeMap<String, Refusals>,
     /// Total of timed-out writes.
-    count: u64,
+    refused_total: u64,
     /// Samples that readers miss because the write timed out, by process id and topic.
     excused: BTreeMap<(u32, usize), u64>,
     /// Writer-reader pairs compared.
     pub pairs: u64,
-    /// Large samples that DDS readers lost between live endpoints, and where.
+    /// Large samples that DDS readers lost between live endpoints.
     pub given_up: u64,
+    /// Describes where those samples were lost.
     pub gaps: Vec<String>,
 }
 
@@ -65,17 +81,16 @@ struct Refusals {
 }
 
 impl Audit {
-    /// Records a timed-out write.
-    pub fn refuse(&mut self, writer: &str, shm: bool, counter: u64) {
-        self.count += 1;
-        let refusals = self.refused.entry(writer.to_owned()).or_default();
-        refusals.shm = shm;
-        refusals.counters.insert(counter);
+    pub fn record_refused(&mut self, write: RefusedWrite) {
+        self.refused_total += 1;
+        let refusals = self.refused.entry(write.writer).or_default();
+        refusals.shm = write.shm;
+        refusals.counters.insert(write.counter);
     }
 
     /// Total of timed-out writes.
     pub fn refused(&self) -> u64 {
-        self.count
+        self.refused_total
     }
 
     /// Returns a message for each mismatch.
@@ -85,23 +100,25 @@ impl Audit {
         for snapshot in snapshots {
             for stats in &snapshot.written {
                 writers.insert(stats.writer.as_str(), (snapshot, stats));
-                failures.extend(Self::stalled(topics, snapshot, stats));
+                failures.extend(Self::check_stall(topics, snapshot, stats));
             }
         }
+
         for reader in snapshots {
-            for stats in &reader.read {
-                self.check_reader(&topics[stats.topic], reader, stats, &mut failures);
-                let of_topic = writers.values().filter(|(writer, written)| {
-                    let meet = writer.shm && reader.shm || writer.dds && reader.dds;
-                    meet && written.topic == stats.topic
-                });
-                for (writer, written) in of_topic {
+            for read in &reader.read {
+                let topic = &topics[read.topic];
+                self.check_reader(topic, reader, read, &mut failures);
+
+                for &(writer, written) in writers.values() {
+                    if written.topic != read.topic || !writer.shares_transport_with(reader) {
+                        continue;
+                    }
                     self.pairs += 1;
-                    let check_pair =
-                        format!("{}: {} to {}", topics[stats.topic].name, writer.name, reader.name);
-                    let found =
-                        self.check_pair(&topics[stats.topic], (writer, written), (reader, stats));
-                    failures.extend(found.into_iter().map(|what| format!("{check_pair}: {what}")));
+                    let route = format!("{}: {} to {}", topic.name, writer.name, reader.name);
+                    let pair = EndpointPair { topic, writer, written, reader, read };
+                    for failure in self.check_pair(pair) {
+                        failures.push(format!("{route}: {failure}"));
+                    }
                 }
             }
         }
@@ -109,7 +126,7 @@ impl Audit {
     }
 
     /// Forgets all writers but these; the others have exited.
-    pub fn keep(&mut self, writers: &BTreeSet<String>) {
+    pub fn retain_writers(&mut self, writers: &BTreeSet<String>) {
         self.refused.retain(|writer, _| writers.contains(writer));
     }
 
@@ -119,7 +136,7 @@ impl Audit {
     }
 
     /// A write ends within `max_blocking_time`, counted once for each transport it waits on.
-    fn stalled(topics: &[Topic], snapshot: &Snapshot, stats: &Written) -> Option<String> {
+    fn check_stall(topics: &[Topic], snapshot: &Snapshot, stats: &WriterStats) -> Option<String> {
         let topic = &topics[stats.topic];
         let waits = u32::from(snapshot.shm) + u32::from(snapshot.dds);
         let limit = if topic.is_reliable() { waits * MAX_BLOCKING + MARGIN } else { MARGIN };
@@ -137,17 +154,17 @@ impl Audit {
         &mut self,
         topic: &Topic,
         snapshot: &Snapshot,
-        stats: &Read,
+        stats: &ReaderStats,
         failures: &mut Vec<String>,
     ) {
-        let here = format!("{}: {}", topic.name, snapshot.name);
+        let place = format!("{}: {}", topic.name, snapshot.name);
         if stats.corrupt > 0 {
-            failures.push(format!("{here}: {} samples were corrupt", stats.corrupt));
+            failures.push(format!("{place}: {} samples were corrupt", stats.corrupt));
         }
         for (writer, track) in &stats.tracks {
             if track.repeats > 0 {
                 failures.push(format!(
-                    "{here}: {} samples of {writer} came twice or late",
+                    "{place}: {} samples of {writer} came twice or late",
                     track.repeats
                 ));
             }
@@ -155,94 +172,115 @@ impl Audit {
         if !topic.is_stream() {
             return;
         }
+
+        // Each missing sample must be counted as lost, or be excused by a write that timed out.
         let excused = self.excused.entry((snapshot.pid, stats.topic)).or_default();
         for (writer, track) in &stats.tracks {
-            // A write that times out on shared memory still uses a sequence number, so `lost` counts it.
-            if let Some(refused) = self.refused.get(writer).filter(|by| !(snapshot.shm && by.shm)) {
+            // A write that times out on shared memory still uses a sequence number, so `lost`
+            // counts it.
+            if let Some(refused) = self.refused.get(writer)
+                && !(snapshot.shm && refused.shm)
+            {
                 let counters = track.missing().filter(|counter| refused.counters.contains(counter));
                 *excused += counters.count() as u64;
             }
         }
         if stats.missing != stats.lost + *excused {
             failures.push(format!(
-                "{here}: {} samples are missing, the reader says {} are lost and writers were refused {excused}",
+                "{place}: {} samples are missing, the reader says {} are lost and writers were refused {excused}",
                 stats.missing, stats.lost
             ));
         }
     }
 
-    fn check_pair(
-        &mut self,
-        topic: &Topic,
-        (writer, written): (&Snapshot, &Written),
-        (reader, read): (&Snapshot, &Read),
-    ) -> Vec<String> {
-        let mut failures = Vec::new();
+    /// Checks that the reader has what the writer wrote.
+    fn check_pair(&mut self, pair: EndpointPair<'_>) -> Vec<String> {
+        let EndpointPair { topic, written, read, .. } = pair;
         if written.last == 0 {
             return vec!["nothing was written".to_owned()];
         }
         if !topic.is_stream() {
-            for (point, value) in &written.values {
-                if read.values.get(point) != Some(value) {
-                    let seen = read.values.get(point);
-                    failures
-                        .push(format!("`{point}` was last {value}, and is {seen:?} to the reader"));
-                }
-            }
-            return failures;
+            return Self::check_last_values(written, read);
         }
         let Some(track) = read.tracks.get(&written.writer) else {
-            failures.push("no sample ever came".to_owned());
-            return failures;
+            return vec!["no sample ever came".to_owned()];
         };
         if !topic.is_reliable() {
-            return failures;
+            return Vec::new();
         }
+
+        let mut failures = Vec::new();
         if track.last != written.last {
             failures
                 .push(format!("{} is the last sample that came of {}", track.last, written.last));
         }
-        let by_shm = writer.shm && reader.shm;
-        let paused = reader.disturbed || reader.frozen >= MAX_BLOCKING;
-        let unexplained: Vec<u64> = track
-            .missing()
-            .filter(
-                |counter| {
-                    if by_shm { !paused } else { !self.is_refused(&written.writer, *counter) }
-                },
-            )
-            .collect();
-        if let (Some(first), Some(last)) = (unexplained.first(), unexplained.last()) {
-            let many = unexplained.len();
-            if by_shm || topic.form != Form::Large {
-                failures.push(format!("{many} samples between {first} and {last} never came"));
-            } else {
-                self.given_up += many as u64;
-                self.gaps.push(format!(
-                    "{many} of {first} to {last} of {} that {} was to have{}",
-                    writer.name,
-                    reader.name,
-                    if paused { ", which was stopped" } else { "" }
-                ));
-            }
-        }
-        let history = written.last.saturating_sub(u64::from(DEPTH) - 1).max(1);
-        if topic.is_durable() && track.first > history {
+        failures.extend(self.check_gaps(pair, track));
+
+        let history_start = written.last.saturating_sub(u64::from(EVENT_DEPTH) - 1).max(1);
+        if topic.is_durable() && track.first > history_start {
             failures.push(format!(
                 "a late joiner's history begins at {}, {} at the latest",
-                track.first, history
+                track.first, history_start
             ));
         }
         failures
+    }
+
+    fn check_last_values(written: &WriterStats, read: &ReaderStats) -> Vec<String> {
+        let mut failures = Vec::new();
+        for (point, value) in &written.values {
+            let seen = read.values.get(point);
+            if seen != Some(value) {
+                failures.push(format!("`{point}` was last {value}, and is {seen:?} to the reader"));
+            }
+        }
+        failures
+    }
+
+    /// Reports the missing samples that no exception in the module's comment covers.
+    fn check_gaps(&mut self, pair: EndpointPair<'_>, track: &Track) -> Option<String> {
+        let EndpointPair { topic, writer, written, reader, .. } = pair;
+        let by_shm = writer.shm && reader.shm;
+        let paused = reader.disturbed || reader.frozen >= MAX_BLOCKING;
+        let is_explained =
+            |counter| if by_shm { paused } else { self.is_refused(&written.writer, counter) };
+
+        let unexplained: Vec<u64> =
+            track.missing().filter(|&counter| !is_explained(counter)).collect();
+        let first = unexplained.first()?;
+        let last = unexplained.last()?;
+        let count = unexplained.len();
+        if by_shm || topic.form != SampleForm::Large {
+            return Some(format!("{count} samples between {first} and {last} never came"));
+        }
+
+        // Large samples over DDS fail the run only if their total exceeds the runner's limit.
+        self.given_up += count as u64;
+        self.gaps.push(format!(
+            "{count} of {first} to {last} of {} that {} was to have{}",
+            writer.name,
+            reader.name,
+            if paused { ", which was stopped" } else { "" }
+        ));
+        None
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::stats::Track;
     use crate::topics::topics;
 
+    #[derive(PartialEq)]
+    enum Via {
+        Shm,
+        Dds,
+    }
+
+    /// The reader's index in the result of `snapshots`.
+    const READER: usize = 1;
+
+    // Indices into `topics()`.
     const PLAIN: usize = 0;
     const LARGE: usize = 4;
     const EVENT: usize = 5;
@@ -250,23 +288,24 @@ mod tests {
 
     fn track(numbers: impl IntoIterator<Item = u64>) -> Track {
         let mut track = Track::default();
-        numbers.into_iter().for_each(|n| {
-            track.see(n);
-        });
+        for number in numbers {
+            track.see(number);
+        }
         track
     }
 
-    fn written(topic: usize, last: u64) -> Written {
-        Written { topic, writer: "w".into(), last, ..Written::default() }
+    fn written_up_to(topic: usize, last: u64) -> WriterStats {
+        WriterStats { topic, writer: "w".into(), last, ..WriterStats::default() }
     }
 
-    fn read(topic: usize, lost: u64, track: Track) -> Read {
+    fn read(topic: usize, track: Track) -> ReaderStats {
         let missing = track.missing().count() as u64;
         let tracks = [("w".to_owned(), track)].into();
-        Read { topic, lost, missing, tracks, ..Read::default() }
+        ReaderStats { topic, missing, tracks, ..ReaderStats::default() }
     }
 
-    fn snapshots(shm: bool, written: Written, read: Read) -> [Snapshot; 2] {
+    fn snapshots(via: Via, written: WriterStats, read: ReaderStats) -> [Snapshot; 2] {
+        let shm = via == Via::Shm;
         let writer = Snapshot {
             name: "writer".into(),
             shm,
@@ -285,90 +324,107 @@ mod tests {
     }
 
     #[track_caller]
-    fn finds(audit: &mut Audit, snapshots: &[Snapshot], words: &[&str]) {
+    fn assert_failures(audit: &mut Audit, snapshots: &[Snapshot], expected: &[&str]) {
         let failures = audit.check(&topics(), snapshots);
-        assert_eq!(failures.len(), words.len(), "{failures:?}");
-        for (failures, word) in failures.iter().zip(words) {
-            assert!(failures.contains(word), "`{failures}` lacks `{word}`");
+        assert_eq!(failures.len(), expected.len(), "{failures:?}");
+        for (failure, part) in failures.iter().zip(expected) {
+            assert!(failure.contains(part), "`{failure}` lacks `{part}`");
         }
     }
 
     #[test]
     fn complete_counts_match() {
         let mut audit = Audit::default();
-        finds(&mut audit, &snapshots(true, written(PLAIN, 9), read(PLAIN, 0, track(4..=9))), &[]);
+        assert_failures(
+            &mut audit,
+            &snapshots(Via::Shm, written_up_to(PLAIN, 9), read(PLAIN, track(4..=9))),
+            &[],
+        );
         assert_eq!(audit.pairs, 1);
     }
 
     #[test]
     fn missing_duplicate_and_corrupt_samples_are_found() {
         let mut audit = Audit::default();
-        let mut check = |read: Read, words: &[&str]| {
-            finds(&mut audit, &snapshots(true, written(PLAIN, 9), read), words);
+        let mut check = |read: ReaderStats, expected: &[&str]| {
+            assert_failures(
+                &mut audit,
+                &snapshots(Via::Shm, written_up_to(PLAIN, 9), read),
+                expected,
+            );
         };
-        check(read(PLAIN, 0, track(4..=8)), &["8 is the last"]);
-        check(read(PLAIN, 1, track([4, 5, 7, 8, 9])), &["between 6 and 6 never"]);
-        check(read(PLAIN, 0, track([4, 5, 7, 8, 9])), &["1 samples are missing", "never came"]);
-        check(read(PLAIN, 2, track(4..=9)), &["0 samples are missing"]);
-        check(read(PLAIN, 0, track([8, 9, 9])), &["came twice"]);
-        check(Read { corrupt: 1, ..read(PLAIN, 0, track(4..=9)) }, &["were corrupt"]);
-        check(Read { topic: PLAIN, ..Read::default() }, &["no sample ever"]);
+        check(read(PLAIN, track(4..=8)), &["8 is the last"]);
+        check(
+            ReaderStats { lost: 1, ..read(PLAIN, track([4, 5, 7, 8, 9])) },
+            &["between 6 and 6 never"],
+        );
+        check(read(PLAIN, track([4, 5, 7, 8, 9])), &["1 samples are missing", "never came"]);
+        check(ReaderStats { lost: 2, ..read(PLAIN, track(4..=9)) }, &["0 samples are missing"]);
+        check(read(PLAIN, track([8, 9, 9])), &["came twice"]);
+        check(ReaderStats { corrupt: 1, ..read(PLAIN, track(4..=9)) }, &["were corrupt"]);
+        check(ReaderStats { topic: PLAIN, ..ReaderStats::default() }, &["no sample ever"]);
     }
 
     #[test]
     fn a_stopped_reader_may_lose_what_it_counts() {
-        let gap = || read(PLAIN, 1, track([4, 5, 7, 8, 9]));
-        let mut stopped = snapshots(true, written(PLAIN, 9), gap());
-        stopped[1].disturbed = true;
-        finds(&mut Audit::default(), &stopped, &[]);
-        let mut asleep = snapshots(true, written(PLAIN, 9), gap());
-        asleep[1].frozen = MAX_BLOCKING;
-        finds(&mut Audit::default(), &asleep, &[]);
-        let mut silent = snapshots(true, written(PLAIN, 9), Read { lost: 0, ..gap() });
-        silent[1].disturbed = true;
-        finds(&mut Audit::default(), &silent, &["the reader says 0"]);
+        let gap = || ReaderStats { lost: 1, ..read(PLAIN, track([4, 5, 7, 8, 9])) };
+        let mut stopped = snapshots(Via::Shm, written_up_to(PLAIN, 9), gap());
+        stopped[READER].disturbed = true;
+        assert_failures(&mut Audit::default(), &stopped, &[]);
+        let mut asleep = snapshots(Via::Shm, written_up_to(PLAIN, 9), gap());
+        asleep[READER].frozen = MAX_BLOCKING;
+        assert_failures(&mut Audit::default(), &asleep, &[]);
+        let mut silent =
+            snapshots(Via::Shm, written_up_to(PLAIN, 9), ReaderStats { lost: 0, ..gap() });
+        silent[READER].disturbed = true;
+        assert_failures(&mut Audit::default(), &silent, &["the reader says 0"]);
     }
 
     #[test]
     fn over_dds_what_is_missing_was_refused_or_is_counted() {
-        let gap = || read(PLAIN, 0, track([4, 5, 7, 8, 9]));
+        let gap = || read(PLAIN, track([4, 5, 7, 8, 9]));
         let mut audit = Audit::default();
-        audit.refuse("w", false, 6);
-        finds(&mut audit, &snapshots(false, written(PLAIN, 9), gap()), &[]);
+        audit.record_refused(RefusedWrite { writer: "w".into(), shm: false, counter: 6 });
+        assert_failures(&mut audit, &snapshots(Via::Dds, written_up_to(PLAIN, 9), gap()), &[]);
         assert_eq!(audit.given_up, 0);
-        let lost = snapshots(false, written(PLAIN, 9), Read { lost: 1, ..gap() });
-        finds(&mut Audit::default(), &lost, &["between 6 and 6 never"]);
-        let large = Read { topic: LARGE, lost: 1, ..gap() };
+        let lost = snapshots(Via::Dds, written_up_to(PLAIN, 9), ReaderStats { lost: 1, ..gap() });
+        assert_failures(&mut Audit::default(), &lost, &["between 6 and 6 never"]);
+        let large = ReaderStats { topic: LARGE, lost: 1, ..gap() };
         let mut audit = Audit::default();
-        finds(&mut audit, &snapshots(false, written(LARGE, 9), large), &[]);
+        assert_failures(&mut audit, &snapshots(Via::Dds, written_up_to(LARGE, 9), large), &[]);
         assert_eq!((audit.given_up, audit.gaps.len()), (1, 1), "the runner has a limit for these");
-        let silent = snapshots(false, written(PLAIN, 9), gap());
-        finds(&mut Audit::default(), &silent, &["the reader says 0", "never"]);
+        let silent = snapshots(Via::Dds, written_up_to(PLAIN, 9), gap());
+        assert_failures(&mut Audit::default(), &silent, &["the reader says 0", "never"]);
     }
 
     #[test]
     fn histories_values_and_stalls_are_checked() {
-        let last = 2 * u64::from(DEPTH);
-        let late =
-            |first| snapshots(true, written(EVENT, last), read(EVENT, 0, track(first..=last)));
-        let due = u64::from(DEPTH) + 1;
-        finds(&mut Audit::default(), &late(due), &[]);
-        finds(&mut Audit::default(), &late(due + 1), &["a late joiner"]);
+        let last = 2 * u64::from(EVENT_DEPTH);
+        let late = |first| {
+            snapshots(Via::Shm, written_up_to(EVENT, last), read(EVENT, track(first..=last)))
+        };
+        let due = u64::from(EVENT_DEPTH) + 1;
+        assert_failures(&mut Audit::default(), &late(due), &[]);
+        assert_failures(&mut Audit::default(), &late(due + 1), &["a late joiner"]);
 
         let values = |value| BTreeMap::from([("p".to_owned(), value)]);
         let state = |seen| {
-            let wrote = Written { values: values(7), ..written(STATE, 9) };
-            snapshots(true, wrote, Read { topic: STATE, values: values(seen), ..Read::default() })
+            let wrote = WriterStats { values: values(7), ..written_up_to(STATE, 9) };
+            snapshots(
+                Via::Shm,
+                wrote,
+                ReaderStats { topic: STATE, values: values(seen), ..ReaderStats::default() },
+            )
         };
-        finds(&mut Audit::default(), &state(7), &[]);
-        finds(&mut Audit::default(), &state(6), &["`p` was last 7"]);
+        assert_failures(&mut Audit::default(), &state(7), &[]);
+        assert_failures(&mut Audit::default(), &state(6), &["`p` was last 7"]);
 
         let slow = |stall_ns| {
-            let wrote = Written { stall_ns, ..written(PLAIN, 9) };
-            snapshots(false, wrote, read(PLAIN, 0, track(4..=9)))
+            let wrote = WriterStats { stall_ns, ..written_up_to(PLAIN, 9) };
+            snapshots(Via::Dds, wrote, read(PLAIN, track(4..=9)))
         };
         let limit = (MAX_BLOCKING + MARGIN).as_nanos() as u64;
-        finds(&mut Audit::default(), &slow(limit), &[]);
-        finds(&mut Audit::default(), &slow(limit + 1), &["took"]);
+        assert_failures(&mut Audit::default(), &slow(limit), &[]);
+        assert_failures(&mut Audit::default(), &slow(limit + 1), &["took"]);
     }
 }

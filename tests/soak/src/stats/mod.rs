@@ -32,25 +32,35 @@ pub enum Message {
         text: String,
     },
     /// Statistics of its writers, which are now paused.
-    Written {
-        /// By topic.
-        all_stats: Vec<Written>,
+    WriterStats {
+        /// One entry for each topic.
+        all_stats: Vec<WriterStats>,
     },
     /// Statistics of its readers.
-    Read {
-        /// By topic.
-        all_stats: Vec<Read>,
-        /// The longest pause of the process since the last `Go`, in ns.
+    ReaderStats {
+        /// One entry for each topic.
+        all_stats: Vec<ReaderStats>,
+        /// The longest pause of the process since the last audit, in ns.
         frozen_ns: u64,
     },
 }
 
+/// A write that timed out. Readers may lack its sample.
+pub struct RefusedWrite {
+    /// The writer's GUID.
+    pub writer: String,
+    /// Whether the writer is on shared memory.
+    pub shm: bool,
+    /// The sample's number.
+    pub counter: u64,
+}
+
 /// Statistics of one writer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Written {
+pub struct WriterStats {
     /// Index of the topic.
     pub topic: usize,
-    /// GUID.
+    /// The writer's GUID.
     pub writer: String,
     /// Number of the last sample.
     pub last: u64,
@@ -62,7 +72,7 @@ pub struct Written {
 
 /// Statistics of one reader.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Read {
+pub struct ReaderStats {
     /// Index of the topic.
     pub topic: usize,
     /// Samples taken.
@@ -73,7 +83,7 @@ pub struct Read {
     pub missing: u64,
     /// Corrupt samples.
     pub corrupt: u64,
-    /// By writer GUID.
+    /// The sample numbers received, by the GUID of their writer.
     pub tracks: BTreeMap<String, Track>,
     /// The last value of each instance.
     pub values: BTreeMap<String, u64>,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub struct Track {
     /// The first number seen.
     pub first: u64,
-    /// The last number seen.
+    /// The last number seen. Writers count from 1, so 0 means that nothing has arrived.
     pub last: u64,
     /// First and last number of each gap.
     pub gaps: Vec<(u64, u64)>,
@@ -19,7 +19,8 @@ impl Track {
     /// Records a number and returns how many were skipped.
     pub fn see(&mut self, counter: u64) -> u64 {
         if self.last == 0 {
-            (self.first, self.last) = (counter, counter);
+            self.first = counter;
+            self.last = counter;
             return 0;
         }
         if counter <= self.last {
