@@ -1,4 +1,6 @@
 //! What Tidewire's own commands publish is recorded and read with its columns, without an IDL file.
+//!
+//! Each test runs real commands in a [`Site`]. `sim csv` publishes a file on the topic `rows`.
 
 use std::io::Write;
 use std::os::unix::net::UnixStream;
@@ -8,12 +10,24 @@ use serde_json::Value;
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, TopicInfo};
 
-use crate::common::{command, exits_with, finish, interrupt, query, text, until};
+use crate::common::{
+    command_from_line, exits_with, finish, interrupt, query, recorded_samples, sees_participant,
+    stdout_of, until,
+};
 
-/// A folder and a domain, in which commands run on one DDS backend.
+/// How the samples of a command reach the other commands.
+#[derive(Clone, Copy)]
+struct Reach {
+    /// Without shared memory, only DDS is left.
+    shared_memory: bool,
+}
+
+/// A folder and a domain, in which commands run on one DDS backend. The folder has `tank.csv` with
+/// the column `level` and `oven.csv` with `celsius`. Both hold the values 7 and 8.
 struct Site {
     dir: tempfile::TempDir,
     backend: &'static str,
+    /// The test's own participant, which watches the commands join.
     bus: Participant,
 }
 
@@ -32,36 +46,34 @@ impl Site {
         std::fs::write(self.dir.path().join(name), text).unwrap();
     }
 
-    /// A command that is `remote` shares no memory with the others.
-    fn spawn(&self, words: &str, remote: bool) -> Child {
-        let mut command = command(&words.split(' ').collect::<Vec<_>>());
+    fn spawn(&self, line: &str, reach: Reach) -> Child {
+        let mut command = command_from_line(line);
         command.current_dir(&self.dir).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.env("TIDEWIRE_DDS", self.backend);
         command.env("TIDEWIRE_DOMAIN", self.bus.domain().to_string());
-        if remote {
+        if !reach.shared_memory {
             command.env("TIDEWIRE_SHM_DIR", self.dir.path().join("shm"));
         }
         command.spawn().unwrap()
     }
 
-    fn start(&self, words: &str) -> Child {
-        self.spawn(words, false)
+    fn start(&self, line: &str) -> Child {
+        self.spawn(line, Reach { shared_memory: true })
     }
 
-    fn run(&self, words: &str) -> String {
-        let output = finish(self.start(words));
-        exits_with(0, &output);
-        text(&output.stdout)
+    fn run(&self, line: &str) -> String {
+        stdout_of(&finish(self.start(line)))
     }
 
-    fn recorder(&self, dir: &str) -> Child {
+    /// Starts a recorder that is named after its folder, and waits until it has joined.
+    fn start_recorder(&self, dir: &str) -> Child {
         let recorder = self.start(&format!("record -d {dir} --name {dir}"));
-        until("the recorder", || self.bus.participants().iter().any(|it| &*it.name == dir));
+        until("the recorder", || sees_participant(&self.bus, dir));
         recorder
     }
 
-    fn until_topic(&self, what: &str, done: impl Fn(&TopicInfo) -> bool) {
-        until(what, || self.bus.topics().iter().any(|it| it.name == "rows" && done(it)));
+    fn until_rows_topic(&self, what: &str, done: impl Fn(&TopicInfo) -> bool) {
+        until(what, || self.bus.topics().iter().any(|topic| topic.name == "rows" && done(topic)));
     }
 
     fn query(&self, dir: &str, sql: &str) -> String {
@@ -69,32 +81,35 @@ impl Site {
     }
 
     fn until_recorded(&self, dir: &str, samples: u64) {
-        until("samples", || {
-            let reader = tidewire_store::StoreReader::open(self.dir.path().join(dir));
-            reader.is_ok_and(|it| it.topics().iter().map(|it| it.samples).sum::<u64>() >= samples)
-        });
+        until("samples", || recorded_samples(&self.dir.path().join(dir)) >= samples);
     }
 }
 
-fn readers_get_the_columns_of_a_csv_file(backend: &'static str, remote: bool) {
+fn readers_get_the_columns_of_a_csv_file(backend: &'static str, player_reach: Reach) {
     let site = Site::new(backend);
-    let early = site.recorder("early");
-    let player = site.spawn("sim csv tank.csv --rate 20 --loop", remote);
+
+    // One recorder starts before the writer, and one after it.
+    let early = site.start_recorder("early");
+    let player = site.spawn("sim csv tank.csv --rate 20 --loop", player_reach);
     site.until_recorded("early", 2);
-    let late = site.recorder("late");
+    let late = site.start_recorder("late");
     // These two open a reader only for a topic whose type they know.
     let detector = site.start("detect --live rows --name detector");
     let viewer = site.start("view --save rows.rrd --name viewer");
-    site.until_topic("the detector and the viewer", |topic| {
-        let reads = |name: &str| topic.readers.iter().any(|it| &*it.participant_name == name);
+    site.until_rows_topic("the detector and the viewer", |topic| {
+        let reads =
+            |name: &str| topic.readers.iter().any(|reader| &*reader.participant_name == name);
         reads("detector") && reads("viewer")
     });
+
     let echoed: Value = serde_json::from_str(&site.run("topic echo rows --json -n 1")).unwrap();
     assert!(echoed["value"]["level"].is_number(), "{echoed}");
+
     site.until_recorded("late", 2);
     for child in [player, detector, viewer, early, late] {
         exits_with(0, &interrupt(child));
     }
+
     for dir in ["early", "late"] {
         assert_eq!(site.query(dir, "SELECT min(level), max(level) FROM rows"), "7,8", "{dir}");
     }
@@ -103,35 +118,42 @@ fn readers_get_the_columns_of_a_csv_file(backend: &'static str, remote: bool) {
 #[test]
 fn types_pass_through_shared_memory() {
     // RustDDS announces no types.
-    readers_get_the_columns_of_a_csv_file("rustdds", false);
+    readers_get_the_columns_of_a_csv_file("rustdds", Reach { shared_memory: true });
 }
 
 #[cfg(feature = "cyclone")]
 #[test]
 fn types_pass_over_cyclone_dds() {
-    readers_get_the_columns_of_a_csv_file("cyclone", true);
+    readers_get_the_columns_of_a_csv_file("cyclone", Reach { shared_memory: false });
 }
 
 #[test]
 fn topic_pub_ingress_and_replay_announce_their_types() {
     let site = Site::new("rustdds");
     site.write("valve.idl", "struct Valve { double open; };");
-    let recorder = site.recorder("first");
+
+    // The recorder is not given the IDL file: only the two writers are.
+    let recorder = site.start_recorder("first");
     site.run("topic pub published Valve {\"open\":1} --types valve.idl --once");
     let socket = site.dir.path().join("in.sock");
     let listen = format!("line+unix://{}", socket.display());
     let ingress =
         site.start(&format!("ingress --listen {listen} --map sent=Valve --types valve.idl"));
     until("the ingress", || {
-        UnixStream::connect(&socket).is_ok_and(|mut it| it.write_all(b"sent open=2\n").is_ok())
+        UnixStream::connect(&socket)
+            .is_ok_and(|mut client| client.write_all(b"sent open=2\n").is_ok())
     });
+
     site.until_recorded("first", 2);
     for child in [ingress, recorder] {
         exits_with(0, &interrupt(child));
     }
-    let recorder = site.recorder("second");
+
+    // A replay passes the recorded types on to another recorder.
+    let recorder = site.start_recorder("second");
     site.run("replay -d first --rate inf --wait 30");
     exits_with(0, &interrupt(recorder));
+
     for dir in ["first", "second"] {
         assert_eq!(site.query(dir, "SELECT a.open, b.open FROM published a, sent b"), "1,2");
     }
@@ -140,16 +162,21 @@ fn topic_pub_ingress_and_replay_announce_their_types() {
 #[test]
 fn files_with_other_columns_are_not_confused_on_one_topic() {
     let site = Site::new("rustdds");
-    let recorder = site.recorder("run");
+    let recorder = site.start_recorder("run");
     site.run("sim csv oven.csv --rate inf");
-    // It has the topic to itself, and sends its second row after the end of the test.
+
+    // The tank's player has the topic to itself, and sends its second row after the end of the
+    // test.
     let tank = site.start("sim csv tank.csv --rate 0.001");
     site.until_recorded("run", 3);
     site.run("sim csv oven.csv --rate inf --name intruder");
     let stderr = exits_with(0, &interrupt(recorder));
     exits_with(0, &interrupt(tank));
+
     assert!(!stderr.contains("without columns"), "{stderr}");
     assert!(stderr.contains("intruder writes csv::Row with other members"), "{stderr}");
+
+    // The first two rows of the oven and one of the tank are recorded, but not the intruder's.
     let sql = "SELECT count(*), count(celsius), count(level) FROM rows";
     assert_eq!(site.query("run", sql), "3,2,1");
 }
@@ -157,16 +184,21 @@ fn files_with_other_columns_are_not_confused_on_one_topic() {
 #[test]
 fn the_recorders_of_a_launch_file_have_the_columns_at_both_ends_of_a_bridge() {
     let site = Site::new("rustdds");
-    let (near, far, port) = (site.bus.domain(), free_domain(), tidewire_skip::free_port());
+    let near = site.bus.domain();
+    let far = free_domain();
+    let port = tidewire_skip::free_port();
     site.write(
         "sites.yaml",
         &format!(
-            "sites: {{near: {{domain: {near}}}, far: {{domain: {far}}}}}\nnodes:\n  \
-               here: {{kind: record, site: near}}\n  \
-               there: {{kind: record, site: far}}\n  \
-               out: {{kind: bridge, site: near, params: {{listen: 'tcp/127.0.0.1:{port}'}}}}\n  \
-               in: {{kind: bridge, site: far, needs: [out, there], params: {{connect: 'tcp/127.0.0.1:{port}'}}}}\n  \
-               tank: {{kind: csv, site: near, needs: here, params: {{file: tank.csv, speed: 20, loop: true}}}}\n"
+            "\
+sites: {{near: {{domain: {near}}}, far: {{domain: {far}}}}}
+nodes:
+  here: {{kind: record, site: near}}
+  there: {{kind: record, site: far}}
+  out: {{kind: bridge, site: near, params: {{listen: 'tcp/127.0.0.1:{port}'}}}}
+  in: {{kind: bridge, site: far, needs: [out, there], params: {{connect: 'tcp/127.0.0.1:{port}'}}}}
+  tank: {{kind: csv, site: near, needs: here, params: {{file: tank.csv, speed: 20, loop: true}}}}
+"
         ),
     );
     let launcher = site.start("up sites.yaml --for 0 --unmanaged -o run");
@@ -186,6 +218,7 @@ fn a_recorder_of_a_cluster_says_that_no_type_reaches_it_over_rustdds() {
     site.until_recorded("run", 2);
     exits_with(0, &interrupt(player));
     let stderr = exits_with(0, &interrupt(recorder));
+
     assert_eq!(stderr.matches("\"rows\" is recorded without columns").count(), 1, "{stderr}");
     assert!(stderr.contains("--types"), "{stderr}");
 }

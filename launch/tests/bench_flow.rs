@@ -1,4 +1,7 @@
 //! `tidewire bench flow`, with the shortest runs. The tests assert nothing about speed.
+//!
+//! The benchmark sends a load along a route (a recorder, a replay, a bridge) and compares it with
+//! the direct route. It needs Cyclone DDS's `ddsperf`.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -7,6 +10,7 @@ use serde_json::Value;
 
 use crate::common::{command, exits_with, interrupt, text, until};
 
+/// Reports the test as skipped if `ddsperf` is not installed.
 fn has_ddsperf() -> bool {
     let is_installed = Command::new("ddsperf").arg("help").output().is_ok();
     if !is_installed {
@@ -15,7 +19,8 @@ fn has_ddsperf() -> bool {
     is_installed
 }
 
-fn bench(dir: &Path, only: &str) -> Command {
+/// Prepares the measurements that `only` selects, with their files in `dir`.
+fn bench_command(dir: &Path, only: &str) -> Command {
     let mut bench = command(&["bench", "flow", "--json", "--runs", "1", "--seconds", "2"]);
     bench.args(["--sizes", "1024", "--only", only]).arg("--dir").arg(dir);
     bench
@@ -24,7 +29,7 @@ fn bench(dir: &Path, only: &str) -> Command {
 /// Runs the selected measurements, checks each result, and returns their names.
 fn measure(only: &str) -> Vec<String> {
     let dir = tempfile::tempdir().unwrap();
-    let output = bench(dir.path(), only).output().unwrap();
+    let output = bench_command(dir.path(), only).output().unwrap();
     exits_with(0, &output);
     assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0, "it leaves no files");
 
@@ -35,6 +40,8 @@ fn measure(only: &str) -> Vec<String> {
             assert!(outcome[key].as_f64() > Some(0.0), "{key}: {line}");
         }
         assert!(outcome["cpu_seconds"].is_number() && outcome["peer"] == "direct", "{line}");
+
+        // A replay reports neither lost nor reordered samples.
         let is_counted = outcome["route"] != "replay";
         assert_eq!(outcome["lost"].as_u64(), is_counted.then_some(0), "{line}");
         assert_eq!(outcome["out_of_order"].is_u64(), is_counted, "{line}");
@@ -43,7 +50,8 @@ fn measure(only: &str) -> Vec<String> {
     names
 }
 
-fn names(load: &str, routes: &[&str], quantities: [&str; 2]) -> Vec<String> {
+/// The names of the results, in the order in which the benchmark prints them.
+fn result_names(load: &str, routes: &[&str], quantities: [&str; 2]) -> Vec<String> {
     let mut names = Vec::new();
     for quantity in quantities {
         names.extend(routes.iter().map(|route| format!("{load}, {route}, {quantity}")));
@@ -63,14 +71,17 @@ fn throughput_is_measured_on_all_routes_without_loss() {
 fn latency_is_measured_without_loss() {
     if has_ddsperf() {
         let routes = ["direct", "record", "bridge in memory", "bridge on disk"];
-        assert_eq!(measure("latency"), names("latency", &routes, ["median", "99th percentile"]));
+        assert_eq!(
+            measure("latency"),
+            result_names("latency", &routes, ["median", "99th percentile"])
+        );
     }
 }
 
 #[cfg(feature = "cyclone")]
 fn measure_many_topics(route: &str) {
     if has_ddsperf() {
-        let expected = names("500 topics", &["direct", route], ["rate", "until all flow"]);
+        let expected = result_names("500 topics", &["direct", route], ["rate", "until all flow"]);
         assert_eq!(measure(&format!("topics, {route}")), expected);
     }
 }
@@ -98,9 +109,13 @@ fn processes_in(dir: &Path) -> usize {
 fn an_interrupt_leaves_no_processes_and_no_files() {
     if has_ddsperf() {
         let dir = tempfile::tempdir().unwrap();
-        let running =
-            bench(dir.path(), "latency, bridge on disk").stderr(Stdio::piped()).spawn().unwrap();
+        let running = bench_command(dir.path(), "latency, bridge on disk")
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         until("the benchmark and both bridges run", || processes_in(dir.path()) >= 3);
+
+        // 130 is 128 + SIGINT.
         exits_with(130, &interrupt(running));
         assert_eq!(processes_in(dir.path()), 0);
         assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0);
@@ -110,7 +125,7 @@ fn an_interrupt_leaves_no_processes_and_no_files() {
 #[test]
 fn without_ddsperf_it_says_how_to_get_it() {
     let dir = tempfile::tempdir().unwrap();
-    let mut bench = bench(dir.path(), "latency");
+    let mut bench = bench_command(dir.path(), "latency");
     bench.env("PATH", dir.path()).env("XDG_CACHE_HOME", dir.path()).env_remove("TIDEWIRE_DDSPERF");
     let error = exits_with(1, &bench.output().unwrap());
     assert!(error.contains("apt-get install cyclonedds-tools"), "{error}");

@@ -1,65 +1,78 @@
-//! What scripts rely on: exit codes, clear errors, JSON.
+//! What scripts rely on: exit codes, clear errors, help, JSON, and closed or full output streams.
+//!
+//! Each test runs the real binary. It exits with 2 for wrong usage, and with 1 for a failure.
 
+use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
 
-use crate::common::{command, exits_with, finish, text, tidewire};
+use crate::common::{
+    command, command_from_line, exits_with, finish, json_of, stdout_of, text, tidewire, write_file,
+};
 
 /// A pipe whose reader has gone.
-fn closed() -> Stdio {
+fn closed_pipe() -> Stdio {
     let (_, writer) = std::io::pipe().unwrap();
     writer.into()
 }
 
 /// The exit code of a process that ends by itself.
-fn ends(child: Child) -> Option<i32> {
+fn wait_for_exit_code(child: Child) -> Option<i32> {
     finish(child).status.code()
+}
+
+#[track_caller]
+fn assert_fails_with(code: i32, args: &[&str]) {
+    let output = tidewire(args);
+    let stderr = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{args:?}: {stderr}");
+    assert!(stderr.starts_with("error: "), "{args:?}: {stderr}");
 }
 
 #[test]
 fn wrong_usage_exits_with_2() {
     for args in [
+        // Something is unknown, missing or empty.
         &["no-such-command"][..],
         &["record"],
         &["serve"],
-        &["serve", "-d", "x", "--keep", "7d", "--keep", "30d"],
         &["topic", "echo"],
+        &["topic", "bw"],
+        &["topic", "pub", "t"],
+        &["topic", "pub", "t", "tidewire::sensor::Temperature", " "],
         &["query", "-d", "x", ""],
         &["query", "-d", "x"],
+        // Arguments contradict each other.
+        &["serve", "-d", "x", "--keep", "7d", "--keep", "30d"],
         &["query", "-d", "x", "SELECT 1", "--influxql", "SHOW SERIES"],
-        &["topic", "list", "--domain", "233"],
-        &["topic", "bw"],
-        &["topic", "hz", "t", "--window", "1"],
-        &["topic", "pub", "t"],
-        &["topic", "pub", "t", "tidewire::sensor::Temperature", "{}", "--rate", "0"],
         &["topic", "pub", "t", "tidewire::sensor::Temperature", "-", "--once"],
-        &["topic", "pub", "t", "tidewire::sensor::Temperature", " "],
+        // A value is invalid or out of range.
+        &["topic", "list", "--domain", "233"],
+        &["topic", "hz", "t", "--window", "1"],
+        &["topic", "pub", "t", "tidewire::sensor::Temperature", "{}", "--rate", "0"],
         &["completion", "tcsh"],
         &["replay", "x", "--rate", "0"],
         &["up", "x.yaml", "--for", "soon"],
         &["bench", "bus", "--runs", "2"],
         &["bench", "tsdb", "--hosts", "0"],
     ] {
-        let out = tidewire(args);
-        assert_eq!(out.status.code(), Some(2), "{args:?}: {}", text(&out.stderr));
-        assert!(text(&out.stderr).starts_with("error: "), "{args:?}: {}", text(&out.stderr));
+        assert_fails_with(2, args);
     }
 }
 
 #[test]
 fn a_failure_exits_with_1_and_an_error_message() {
     let dir = tempfile::tempdir().unwrap();
-    let nothing = dir.path().join("nothing").display().to_string();
+    let missing = dir.path().join("nothing").display().to_string();
+
     for args in [
-        &["info", &nothing][..],
-        &["query", "-d", &nothing, "SELECT 1"],
-        &["query", "-d", &nothing, "--influxql", "SHOW SERIES"],
-        &["check", &nothing],
+        &["info", &missing][..],
+        &["query", "-d", &missing, "SELECT 1"],
+        &["query", "-d", &missing, "--influxql", "SHOW SERIES"],
+        &["check", &missing],
         &["qos", "check", "Telemetri", "Event"],
         &["idl", "print", "no::Such"],
     ] {
-        let out = tidewire(args);
-        assert_eq!(out.status.code(), Some(1), "{args:?}: {}", text(&out.stderr));
-        assert!(text(&out.stderr).starts_with("error: "), "{args:?}: {}", text(&out.stderr));
+        assert_fails_with(1, args);
     }
 }
 
@@ -100,9 +113,9 @@ fn every_command_explains_itself_with_an_example() {
         &["doctor"],
         &["completion"],
     ] {
-        let out = tidewire(&[command, &["--help"]].concat());
-        assert_eq!(out.status.code(), Some(0));
-        let help = text(&out.stdout);
+        let output = tidewire(&[command, &["--help"]].concat());
+        assert_eq!(output.status.code(), Some(0));
+        let help = text(&output.stdout);
         assert!(help.contains("Example"), "{command:?} has no example:\n{help}");
         assert!(help.contains("--json"), "{command:?} takes no --json");
     }
@@ -136,19 +149,22 @@ fn bus_facing_commands_take_domain_types_and_qos() {
 #[test]
 fn a_typo_in_a_launch_file_is_reported_with_its_location() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("typo.yaml");
-    std::fs::write(&file, "nodes:\n  pump1:\n    knid: pump\n").unwrap();
-    let error = exits_with(1, &tidewire(&["check", &file.display().to_string()]));
+    let file = write_file(&dir, "typo.yaml", "nodes:\n  pump1:\n    knid: pump\n");
+
+    let error = exits_with(1, &tidewire(&["check", &file]));
     assert!(error.contains("typo.yaml:3:5") && error.contains("kind"), "{error}");
 }
 
 #[test]
 fn a_wrong_parameter_inside_faults_is_named() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("faults.yaml");
-    std::fs::write(&file, "nodes:\n  p:\n    kind: pump\n    params: {faults: {kinds: [rust]}}\n")
-        .unwrap();
-    let error = exits_with(1, &tidewire(&["check", &file.display().to_string()]));
+    let file = write_file(
+        &dir,
+        "faults.yaml",
+        "nodes:\n  p:\n    kind: pump\n    params: {faults: {kinds: [rust]}}\n",
+    );
+
+    let error = exits_with(1, &tidewire(&["check", &file]));
     assert!(
         error.contains("faults.yaml:") && error.contains("rust") && error.contains("bearing"),
         "{error}"
@@ -159,36 +175,34 @@ fn a_wrong_parameter_inside_faults_is_named() {
 fn the_shipped_launch_files_are_fine() {
     for file in ["demo.yaml", "skab.yaml"] {
         let path = format!("{}/{file}", env!("CARGO_MANIFEST_DIR"));
-        let out = tidewire(&["check", &path, "--json"]);
-        assert_eq!(out.status.code(), Some(0), "{}", text(&out.stdout));
-        let value: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
+        let output = tidewire(&["check", &path, "--json"]);
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+        let value: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
         assert_eq!(value["ok"], true);
     }
 }
 
-#[test]
-fn the_test_bed_is_read_from_the_folder_that_the_environment_names()
--> Result<(), Box<dyn std::error::Error>> {
-    let dir = tempfile::tempdir()?;
-    let valve = dir.path().join("skab/valve1");
-    std::fs::create_dir_all(&valve)?;
-    let experiment = valve.join("0.csv");
-    std::fs::write(&experiment, "")?;
+/// The CSV file that `skab.yaml` plays, with `TIDEWIRE_DATA` set to `data_dir`.
+fn played_test_bed_file(data_dir: &std::path::Path, launch_args: &[&str]) -> String {
     let path = format!("{}/skab.yaml", env!("CARGO_MANIFEST_DIR"));
-    let file = |given: &[&str]| -> Result<String, Box<dyn std::error::Error>> {
-        let args = [&["graph", &path, "--json"][..], given].concat();
-        let out = command(&args).env("TIDEWIRE_DATA", dir.path()).output()?;
-        exits_with(0, &out);
-        let graph: serde_json::Value = serde_json::from_slice(&out.stdout)?;
-        let played = |node: &serde_json::Value| {
-            Some(node.pointer("/command/builtin/params/file")?.as_str()?.to_owned())
-        };
-        let found = graph["nodes"].as_array().into_iter().flatten().find_map(played);
-        found.ok_or_else(|| format!("no node plays a file: {graph}").into())
-    };
-    assert_eq!(file(&[])?, experiment.display().to_string());
-    assert_eq!(file(&["data:=/elsewhere"])?, "/elsewhere/valve1/0.csv");
-    Ok(())
+    let mut graph_command = command(&["graph", &path, "--json"]);
+    graph_command.args(launch_args).env("TIDEWIRE_DATA", data_dir);
+    let graph = json_of(&graph_command.output().unwrap());
+
+    let nodes = graph["nodes"].as_array().unwrap();
+    let file = nodes.iter().find_map(|node| node.pointer("/command/builtin/params/file")?.as_str());
+    file.unwrap_or_else(|| panic!("no node plays a file: {graph}")).to_owned()
+}
+
+#[test]
+fn the_test_bed_is_read_from_the_folder_that_the_environment_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let valve = dir.path().join("skab/valve1");
+    std::fs::create_dir_all(&valve).unwrap();
+    let experiment = write_file(&valve, "0.csv", "");
+
+    assert_eq!(played_test_bed_file(dir.path(), &[]), experiment);
+    assert_eq!(played_test_bed_file(dir.path(), &["data:=/elsewhere"]), "/elsewhere/valve1/0.csv");
 }
 
 #[test]
@@ -196,6 +210,7 @@ fn graph_draws_mermaid_and_dot() {
     let path = format!("{}/demo.yaml", env!("CARGO_MANIFEST_DIR"));
     let mermaid = text(&tidewire(&["graph", &path]).stdout);
     assert!(mermaid.contains("flowchart") || mermaid.contains("graph "), "{mermaid}");
+
     let dot = text(&tidewire(&["graph", &path, "--format", "dot"]).stdout);
     assert!(dot.starts_with("digraph"), "{dot}");
 }
@@ -209,14 +224,11 @@ fn vendor_settings_of_a_profile_are_reported_once() {
         </qos_profile></qos_library></dds>"#;
     std::fs::write(&path, profiles).unwrap();
     let spec = format!("{}::Mixer::Torque", path.display());
-    let out = tidewire(&["qos", "check", &spec, &spec]);
-    let printed = text(&out.stderr);
-    assert!(out.status.success(), "{printed}");
-    assert_eq!(
-        (printed.lines().count(), printed.matches("<participant_name> (line 2)").count()),
-        (1, 1),
-        "{printed}"
-    );
+    let output = tidewire(&["qos", "check", &spec, &spec]);
+    let printed = text(&output.stderr);
+    assert!(output.status.success(), "{printed}");
+    assert_eq!(printed.lines().count(), 1, "{printed}");
+    assert_eq!(printed.matches("<participant_name> (line 2)").count(), 1, "{printed}");
 }
 
 #[test]
@@ -227,6 +239,7 @@ fn qos_check_reads_either_profile_from_standard_input() {
         r#"<dds><qos_library name="Mixer"><qos_profile name="Torque"/></qos_library></dds>"#;
     std::fs::write(&path, profiles).unwrap();
     let named = path.to_str().unwrap();
+
     for [writer, reader] in [["-", named], [named, "-"]] {
         let input = std::fs::File::open(&path).unwrap();
         exits_with(0, &command(&["qos", "check", writer, reader]).stdin(input).output().unwrap());
@@ -235,23 +248,25 @@ fn qos_check_reads_either_profile_from_standard_input() {
 
 #[test]
 fn qos_check_reports_by_exit_code_and_json() {
-    let same = tidewire(&["qos", "check", "Telemetry", "Telemetry", "--json"]);
-    assert_eq!(same.status.code(), Some(0), "{}", text(&same.stderr));
-    let other = tidewire(&["qos", "check", "Sensor", "Event", "--json"]);
-    assert_eq!(other.status.code(), Some(1));
-    let value: serde_json::Value = serde_json::from_slice(&other.stdout).unwrap();
+    let compatible = tidewire(&["qos", "check", "Telemetry", "Telemetry", "--json"]);
+    assert_eq!(compatible.status.code(), Some(0), "{}", text(&compatible.stderr));
+
+    let incompatible = tidewire(&["qos", "check", "Sensor", "Event", "--json"]);
+    assert_eq!(incompatible.status.code(), Some(1));
+
+    let value: serde_json::Value = serde_json::from_slice(&incompatible.stdout).unwrap();
     assert_eq!(value["match"], false);
-    assert!(value["mismatches"][0]["remedy"].as_str().is_some_and(|r| !r.is_empty()));
+    assert!(value["mismatches"][0]["remedy"].as_str().is_some_and(|remedy| !remedy.is_empty()));
 }
 
 #[test]
 fn bad_idl_is_reported_with_its_location() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("bad.idl");
-    std::fs::write(&file, "module m {\n  struct S {\n    flaot x;\n  };\n};\n").unwrap();
-    let out = tidewire(&["idl", "check", &file.display().to_string()]);
-    assert_eq!(out.status.code(), Some(1));
-    assert!(text(&out.stderr).contains("bad.idl:3:"), "{}", text(&out.stderr));
+    let file = write_file(&dir, "bad.idl", "module m {\n  struct S {\n    flaot x;\n  };\n};\n");
+
+    let output = tidewire(&["idl", "check", &file]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(text(&output.stderr).contains("bad.idl:3:"), "{}", text(&output.stderr));
 }
 
 #[test]
@@ -259,13 +274,15 @@ fn an_error_in_an_included_file_is_reported_once() {
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
     write("valve.idl", "struct Valve { flaot x; };\n");
+
     for name in ["north.idl", "south.idl"] {
         write(name, "#include \"valve.idl\"\n");
     }
+
     for paths in [&["."][..], &["north.idl", "south.idl", "valve.idl"]] {
         let args = [&["idl", "check"][..], paths].concat();
-        let out = command(&args).current_dir(dir.path()).output().unwrap();
-        let printed = exits_with(1, &out);
+        let output = command(&args).current_dir(dir.path()).output().unwrap();
+        let printed = exits_with(1, &output);
         assert_eq!(printed.matches("valve.idl:1:").count(), 1, "{printed}");
     }
 }
@@ -273,17 +290,20 @@ fn an_error_in_an_included_file_is_reported_once() {
 #[test]
 fn files_of_one_folder_of_types_include_those_of_another() {
     let dir = tempfile::tempdir().unwrap();
-    let folders = ["cranes", "common"].map(|name| dir.path().join(name));
-    folders.iter().for_each(|folder| std::fs::create_dir(folder).unwrap());
+    let [cranes, common] =
+        ["cranes", "common"].map(|name| dir.path().join(name).display().to_string());
+    std::fs::create_dir(&cranes).unwrap();
+    std::fs::create_dir(&common).unwrap();
     let crane = "#include \"base.idl\"\nmodule c { struct Crane { Hook hook; }; };\n";
-    std::fs::write(folders[0].join("crane.idl"), crane).unwrap();
-    std::fs::write(folders[1].join("base.idl"), "struct Hook { double load; };\n").unwrap();
-    let [cranes, common] = folders.map(|folder| folder.display().to_string());
+    write_file(&cranes, "crane.idl", crane);
+    write_file(&common, "base.idl", "struct Hook { double load; };\n");
     let print =
         |name: &str| tidewire(&["idl", "print", name, "--types", &cranes, "--types", &common]);
     let found = print("c::Crane");
+
     assert!(text(&found.stdout).contains("Hook hook"), "{}", text(&found.stderr));
     assert!(tidewire(&["idl", "check", &cranes, &common]).status.success());
+
     let missing = text(&print("crane").stderr);
     assert!(missing.contains("there is `c::Crane`"), "{missing}");
 }
@@ -291,9 +311,9 @@ fn files_of_one_folder_of_types_include_those_of_another() {
 #[test]
 fn an_unknown_topic_times_out_with_a_remedy() {
     let domain = tidewire_bus::testing::free_domain();
-    let out =
+    let output =
         tidewire(&["topic", "echo", "nowhere", "--timeout", "1s", "--domain", &domain.to_string()]);
-    let error = exits_with(1, &out);
+    let error = exits_with(1, &output);
     assert!(
         error.contains("no writer for topic `nowhere`") && error.contains("--domain"),
         "{error}"
@@ -302,18 +322,22 @@ fn an_unknown_topic_times_out_with_a_remedy() {
 
 #[test]
 fn a_wrong_value_is_reported_before_waiting_for_readers() {
-    let publish = |value: &str| {
+    let publish_error = |value: &str| {
         let ty = "tidewire::sensor::Temperature";
-        let out = tidewire(&["topic", "pub", "t", ty, value, "--once"]);
-        assert_eq!(out.status.code(), Some(1), "{value}: {}", text(&out.stderr));
-        text(&out.stderr)
+        let output = tidewire(&["topic", "pub", "t", ty, value, "--once"]);
+        assert_eq!(output.status.code(), Some(1), "{value}: {}", text(&output.stderr));
+        text(&output.stderr)
     };
-    let error = publish("{point: p1, celcius: 61.5}");
-    for words in ["VALUE:1:13: no member `celcius`", "did you mean `celsius`?", "^^^^^^^", " = "] {
-        assert!(error.contains(words), "{error}");
+    let error = publish_error("{point: p1, celcius: 61.5}");
+
+    for expected in ["VALUE:1:13: no member `celcius`", "did you mean `celsius`?", "^^^^^^^", " = "]
+    {
+        assert!(error.contains(expected), "{error}");
     }
-    assert!(publish("{\"celsius\": \"hot\"}").contains("VALUE:1:13: member `celsius`"));
-    assert!(publish("{celsius: 1").contains("VALUE:1:"), "cut short");
+
+    assert!(publish_error("{\"celsius\": \"hot\"}").contains("VALUE:1:13: member `celsius`"));
+    assert!(publish_error("{celsius: 1").contains("VALUE:1:"), "cut short");
+
     let error = exits_with(1, &tidewire(&["topic", "pub", "t", "Temprature", "{}", "--once"]));
     assert!(error.contains("did you mean `tidewire::sensor::Temperature`?"), "{error}");
 }
@@ -321,20 +345,22 @@ fn a_wrong_value_is_reported_before_waiting_for_readers() {
 #[test]
 fn completion_knows_commands_and_options_in_every_shell() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
-        let out = tidewire(&["completion", shell]);
-        exits_with(0, &out);
-        let script = text(&out.stdout);
+        let output = tidewire(&["completion", shell]);
+        exits_with(0, &output);
+        let script = text(&output.stdout);
         for word in ["topic", "delay", "window", "completion"] {
             assert!(script.contains(word), "{shell} does not know {word}");
         }
         let json = tidewire(&["completion", shell, "--json"]).stdout;
         let value: serde_json::Value = serde_json::from_slice(&json).unwrap();
-        assert_eq!((&value["shell"], &value["script"]), (&shell.into(), &script.into()));
+        assert_eq!(value["shell"], shell);
+        assert_eq!(value["script"], script);
     }
+
+    // `bash -n` checks the syntax of a script without running it.
     let script = tidewire(&["completion", "bash"]).stdout;
-    let mut bash = Command::new("bash");
-    let mut bash = bash.arg("-n").stdin(std::process::Stdio::piped()).spawn().unwrap();
-    std::io::Write::write_all(&mut bash.stdin.take().unwrap(), &script).unwrap();
+    let mut bash = Command::new("bash").arg("-n").stdin(Stdio::piped()).spawn().unwrap();
+    bash.stdin.take().unwrap().write_all(&script).unwrap();
     assert!(bash.wait().unwrap().success(), "bash does not read it");
 }
 
@@ -342,9 +368,9 @@ fn completion_knows_commands_and_options_in_every_shell() {
 fn output_that_cannot_be_written_is_a_failure() {
     for args in [&["qos", "list"][..], &["qos", "check", "Telemetry", "Telemetry"]] {
         let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
-        let out = command(args).stdout(full).output().unwrap();
-        assert_eq!(out.status.code(), Some(1), "{args:?}");
-        let error = text(&out.stderr);
+        let output = command(args).stdout(full).output().unwrap();
+        assert_eq!(output.status.code(), Some(1), "{args:?}");
+        let error = text(&output.stderr);
         assert!(error.starts_with("error: cannot write to standard output"), "{args:?}: {error}");
     }
 }
@@ -352,34 +378,35 @@ fn output_that_cannot_be_written_is_a_failure() {
 #[test]
 fn the_exit_code_of_a_check_survives_a_closed_pipe() {
     let dir = tempfile::tempdir().unwrap();
-    let wrong = dir.path().join("wrong.yaml");
-    std::fs::write(&wrong, "nodes: {p: {knid: pump}}\n").unwrap();
-    let idl = dir.path().join("wrong.idl");
-    std::fs::write(&idl, "struct S { flaot x; };\n").unwrap();
+    let bad_yaml = write_file(&dir, "wrong.yaml", "nodes: {p: {knid: pump}}\n");
+    let bad_idl = write_file(&dir, "wrong.idl", "struct S { flaot x; };\n");
+
     for (args, code) in [
         (&["qos", "list"][..], 0),
         (&["qos", "check", "Telemetry", "Telemetry"], 0),
         (&["qos", "check", "Sensor", "Event"], 1),
         (&["qos", "check", "Sensor", "Event", "--json"], 1),
-        (&["check", wrong.to_str().unwrap(), "--json"], 1),
-        (&["idl", "check", idl.to_str().unwrap(), "--json"], 1),
+        (&["check", &bad_yaml, "--json"], 1),
+        (&["idl", "check", &bad_idl, "--json"], 1),
     ] {
-        let out = command(args).stdout(closed()).output().unwrap();
-        assert_eq!(out.status.code(), Some(code), "{args:?}: {}", text(&out.stderr));
+        let output = command(args).stdout(closed_pipe()).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{args:?}: {}", text(&output.stderr));
     }
 }
 
 #[test]
 fn a_closed_standard_error_ends_nothing() {
-    let out = command(&["check", "/no/such/file"]).stderr(closed()).output().unwrap();
-    assert_eq!(out.status.code(), Some(1));
+    let output = command(&["check", "/no/such/file"]).stderr(closed_pipe()).output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+
     let dir = tempfile::tempdir().unwrap();
     let listen = format!("unix://{}", dir.path().join("in.sock").display());
     let domain = tidewire_bus::testing::free_domain().to_string();
     let mut ingress =
         command(&["ingress", "--listen", &listen, "--for", "1s", "--domain", &domain]);
-    let ingress = ingress.stdout(Stdio::null()).stderr(closed()).spawn().unwrap();
-    assert_eq!(ends(ingress), Some(0));
+    let ingress = ingress.stdout(Stdio::null()).stderr(closed_pipe()).spawn().unwrap();
+
+    assert_eq!(wait_for_exit_code(ingress), Some(0));
 }
 
 #[test]
@@ -387,15 +414,16 @@ fn viewers_and_bridges_use_the_discovery_options() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("run.rrd").display().to_string();
     let domain = tidewire_bus::testing::free_domain().to_string();
+
     for node in [&["view", "--save", &file][..], &["bridge", "--site", "plant"]] {
-        for wrong in [["--interface", "no-such0"], ["--peer", "no-address"]] {
-            let args = [node, &wrong, &["--domain", &domain]].concat();
+        for [option, bad_value] in [["--interface", "no-such0"], ["--peer", "no-address"]] {
+            let args = [node, &[option, bad_value, "--domain", &domain]].concat();
             let mut child = command(&args).stderr(Stdio::piped()).spawn().unwrap();
             let mut stderr = child.stderr.take().unwrap();
-            assert_eq!(ends(child), Some(1), "{args:?}");
+            assert_eq!(wait_for_exit_code(child), Some(1), "{args:?}");
             let mut error = String::new();
-            std::io::Read::read_to_string(&mut stderr, &mut error).unwrap();
-            assert!(error.contains(wrong[1]), "{args:?}: {error}");
+            stderr.read_to_string(&mut error).unwrap();
+            assert!(error.contains(bad_value), "{args:?}: {error}");
         }
     }
 }
@@ -407,6 +435,7 @@ fn the_sql_benchmark_runs_all_statements_and_agrees_with_duckdb() {
     let output =
         bench.env("PATH", tidewire_skip::venv().join("bin")).current_dir(&dir).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
     let figures = String::from_utf8(output.stdout).unwrap();
     // Load, size, the statements, their mean, and those in a new process.
     assert_eq!(figures.lines().count(), 2 + 31 + 1 + 3, "{figures}");
@@ -414,11 +443,7 @@ fn the_sql_benchmark_runs_all_statements_and_agrees_with_duckdb() {
 
 #[test]
 fn the_help_command_prints_what_the_option_prints() {
-    let printed = |line: &str| {
-        let output = tidewire(&line.split(' ').collect::<Vec<_>>());
-        exits_with(0, &output);
-        text(&output.stdout)
-    };
+    let printed = |line: &str| stdout_of(&command_from_line(line).output().unwrap());
     for (command, option) in [
         ("help", "--help"),
         ("help help", "--help"),
@@ -428,5 +453,6 @@ fn the_help_command_prints_what_the_option_prints() {
     ] {
         assert_eq!(printed(command), printed(option));
     }
+
     assert!(exits_with(2, &tidewire(&["help", "qeury"])).contains("query"));
 }

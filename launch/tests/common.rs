@@ -1,11 +1,13 @@
-//! Runs the binary, and waits with a timeout.
+//! Runs the `tidewire` binary for the tests, waits for it with a timeout, and reads its output.
 
+use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// Whatever takes longer counts as hanging.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Prepares a run of the binary.
 pub fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidewire"));
     // Messages that tests search are not wrapped.
@@ -13,10 +15,17 @@ pub fn command(args: &[&str]) -> Command {
     command
 }
 
+/// Prepares a run of the binary, with arguments that are separated by single spaces.
+pub fn command_from_line(line: &str) -> Command {
+    command(&line.split(' ').collect::<Vec<_>>())
+}
+
+/// Runs the binary to its end.
 pub fn tidewire(args: &[&str]) -> Output {
     command(args).output().unwrap()
 }
 
+/// Starts the binary in a DDS domain, and captures its output.
 pub fn start(args: &[&str], domain: u16) -> Child {
     command(args)
         .args(["--domain", &domain.to_string()])
@@ -26,10 +35,12 @@ pub fn start(args: &[&str], domain: u16) -> Child {
         .unwrap()
 }
 
+/// Polls until `done` holds. Panics with `what` after [`TIMEOUT`].
 pub fn until(what: &str, mut done: impl FnMut() -> bool) {
     tidewire_skip::poll(TIMEOUT, Duration::from_millis(10), what, || done().then_some(()));
 }
 
+/// Waits for a process to exit. Kills it and panics after [`TIMEOUT`].
 pub fn finish(mut child: Child) -> Output {
     let mut status = None;
     let deadline = Instant::now() + TIMEOUT;
@@ -37,9 +48,11 @@ pub fn finish(mut child: Child) -> Output {
         std::thread::sleep(Duration::from_millis(10));
         status = child.try_wait().unwrap();
     }
+
     if status.is_none() {
         child.kill().unwrap();
     }
+
     let output = child.wait_with_output().unwrap();
     assert!(status.is_some(), "it does not end: {}", text(&output.stderr));
     output
@@ -49,6 +62,7 @@ pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
+/// Sends SIGINT, as Ctrl-C does, and waits for the process to exit.
 pub fn interrupt(child: Child) -> Output {
     Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     finish(child)
@@ -62,9 +76,40 @@ pub fn exits_with(code: i32, output: &Output) -> String {
     stderr
 }
 
+/// The standard output of a command that must have succeeded.
+#[track_caller]
+pub fn stdout_of(output: &Output) -> String {
+    exits_with(0, output);
+    String::from_utf8(output.stdout.clone()).unwrap()
+}
+
+/// The JSON output of a command that must have succeeded.
+#[track_caller]
+pub fn json_of(output: &Output) -> serde_json::Value {
+    serde_json::from_str(&stdout_of(output)).unwrap()
+}
+
+/// Writes a file into `dir`, and returns its path as a command-line argument.
+pub fn write_file(dir: impl AsRef<Path>, name: &str, content: &str) -> String {
+    let path = dir.as_ref().join(name);
+    std::fs::write(&path, content).unwrap();
+    path.display().to_string()
+}
+
+/// The samples of all topics in a recording so far, or 0 if it cannot be opened yet.
+pub fn recorded_samples(dir: &Path) -> u64 {
+    let reader = tidewire_store::StoreReader::open(dir);
+    reader.map_or(0, |reader| reader.topics().iter().map(|topic| topic.samples).sum())
+}
+
+/// Whether `bus` has discovered a participant of this name.
+pub fn sees_participant(bus: &tidewire_bus::Participant, name: &str) -> bool {
+    bus.participants().iter().any(|participant| &*participant.name == name)
+}
+
 /// The last row of a query's result, as CSV.
 #[track_caller]
-pub fn query(dir: &std::path::Path, sql: &str) -> String {
+pub fn query(dir: &Path, sql: &str) -> String {
     let output = tidewire(&["query", "-d", dir.to_str().unwrap(), "--format", "csv", sql]);
     exits_with(0, &output);
     text(&output.stdout).lines().last().unwrap_or_default().to_owned()

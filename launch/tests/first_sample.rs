@@ -1,35 +1,39 @@
-//! The first sample of a new topic reaches a running recorder and echo. Samples without a reader are reported.
+//! The first sample of a new topic reaches a running recorder and `topic echo`, and samples without
+//! a reader are reported.
+//!
+//! Both tests write with three commands: `sim csv`, `topic pub` and `ingress`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::Output;
 
 use serde_json::Value;
 use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 
-use crate::common::{exits_with, finish, interrupt, start, tidewire, until};
+use crate::common::{
+    finish, interrupt, json_of, sees_participant, start, stdout_of, tidewire, until, write_file,
+};
 
 const ROWS: &str = "time,level\n2026-02-03T04:05:06Z,7\n2026-02-03T04:05:07Z,8\n";
 
-/// The standard output of a command that must succeed.
-fn stdout_of(output: &Output) -> String {
-    exits_with(0, output);
-    String::from_utf8(output.stdout.clone()).unwrap()
+/// Runs a command that must succeed, and returns its standard output.
+fn run(args: &[&str], domain: u16) -> String {
+    stdout_of(&finish(start(args, domain)))
 }
 
 fn join(domain: u16) -> Participant {
     Participant::builder().domain(domain).name("test").build().unwrap()
 }
 
-/// Lines to an ingress, all at once.
-fn send(socket: &Path, lines: &str) {
+/// Sends lines to an ingress all at once, and asserts that it refuses none.
+fn send_lines(socket: &Path, lines: &str) {
     let mut client = None;
     until("the ingress listens", || {
         client = UnixStream::connect(socket).ok();
         client.is_some()
     });
+
     let mut client = client.unwrap();
     client.write_all(lines.as_bytes()).unwrap();
     client.shutdown(std::net::Shutdown::Write).unwrap();
@@ -37,36 +41,62 @@ fn send(socket: &Path, lines: &str) {
     assert!(refused.is_empty(), "{refused:?}");
 }
 
-/// Samples of each topic in a recording.
-fn recorded(dir: &Path) -> Vec<(String, u64)> {
-    let output = tidewire(&["info", "--json", dir.to_str().unwrap()]);
-    let info: Value = serde_json::from_str(&stdout_of(&output)).unwrap();
-    let topics = info["topics"].as_array().unwrap().iter();
-    let count =
-        |t: &Value| (t["topic"].as_str().unwrap().to_owned(), t["samples"].as_u64().unwrap());
-    let rows = info["tables"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|t| (t["table"].as_str().unwrap().to_owned(), t["rows"].as_u64().unwrap()));
-    topics.map(count).chain(rows).collect()
+/// Starts an ingress, sends it `lines`, stops it, and returns its summary.
+fn run_ingress(dir: &Path, domain: u16, lines: &str) -> String {
+    let socket = dir.join("in.sock");
+    let listen = format!("line+unix://{}", socket.display());
+    let ingress = start(&["ingress", "--listen", &listen], domain);
+    send_lines(&socket, lines);
+    stdout_of(&interrupt(ingress))
+}
+
+/// 10,000 lines of three measurements, which take turns.
+fn burst_of_lines() -> String {
+    let mut lines = String::new();
+    for i in 0..10_000 {
+        let name = ["brine", "steam", "ash"][i % 3];
+        let unit = i % 7;
+        let time = 1_790_000_000_000_000_000 + i;
+        lines += &format!("{name},unit=u{unit} level={i}i,flow=0.5 {time}\n");
+    }
+    lines
+}
+
+/// The samples of each topic and the rows of each table of a recording, sorted by name.
+fn recorded_counts(recording: &str) -> Vec<(String, u64)> {
+    let info = json_of(&tidewire(&["info", "--json", recording]));
+    let mut counts = Vec::new();
+    for topic in info["topics"].as_array().unwrap() {
+        let name = topic["topic"].as_str().unwrap();
+        counts.push((name.to_owned(), topic["samples"].as_u64().unwrap()));
+    }
+
+    for table in info["tables"].as_array().unwrap() {
+        let name = table["table"].as_str().unwrap();
+        counts.push((name.to_owned(), table["rows"].as_u64().unwrap()));
+    }
+
+    counts.sort();
+    counts
 }
 
 #[test]
 fn running_readers_get_the_first_sample() {
-    let (domain, dir) = (free_domain(), tempfile::tempdir().unwrap());
-    let path = |name: &str| dir.path().join(name).display().to_string();
-    let here = join(domain);
-    let recorder = start(&["record", "-o", &path("run")], domain);
+    let domain = free_domain();
+    let dir = tempfile::tempdir().unwrap();
+    let recording = dir.path().join("run").display().to_string();
+    let bus = join(domain);
+    let recorder = start(&["record", "-o", &recording], domain);
     let echo = start(&["topic", "echo", "tank", "--json", "-n", "2"], domain);
+
     for name in ["record", "topic-echo"] {
-        until(name, || here.participants().iter().any(|p| &*p.name == name));
+        until(name, || sees_participant(&bus, name));
     }
 
-    std::fs::write(path("tank.csv"), ROWS).unwrap();
-    let args = ["sim", "csv", &path("tank.csv"), "--topic", "tank", "--speed", "0"];
-    let printed = stdout_of(&finish(start(&args, domain)));
+    let csv = write_file(&dir, "tank.csv", ROWS);
+    let printed = run(&["sim", "csv", &csv, "--topic", "tank", "--speed", "0"], domain);
     assert!(printed.contains("tank: 2 samples written\n"), "{printed}");
+
     let echoed = stdout_of(&finish(echo));
     let samples = echoed.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let numbers: Vec<Value> = samples.map(|sample| sample["sequence"].clone()).collect();
@@ -74,54 +104,39 @@ fn running_readers_get_the_first_sample() {
 
     let note = r#"{"point": "desk", "text": "hello"}"#;
     let args = ["topic", "pub", "greeting", "tidewire::event::Log", note, "--once", "--wait", "0"];
-    let printed = stdout_of(&finish(start(&args, domain)));
+    let printed = run(&args, domain);
     assert!(printed.contains("greeting: 1 sample written, 1 reader"), "{printed}");
 
-    let socket = dir.path().join("in.sock");
-    let ingress =
-        start(&["ingress", "--listen", &format!("line+unix://{}", path("in.sock"))], domain);
-    let lines: String = (0..10_000)
-        .map(|i| {
-            let (name, unit) = (["brine", "steam", "ash"][i % 3], i % 7);
-            format!("{name},unit=u{unit} level={i}i,flow=0.5 {}\n", 1_790_000_000_000_000_000 + i)
-        })
-        .collect();
-    send(&socket, &lines);
-    let printed = stdout_of(&interrupt(ingress));
+    let printed = run_ingress(dir.path(), domain, &burst_of_lines());
     assert!(printed.contains("brine: 3,334 samples written\n"), "{printed}");
+
     stdout_of(&interrupt(recorder));
     let expected = [("ash", 3333), ("brine", 3334), ("greeting", 1), ("steam", 3333), ("tank", 2)];
-    let mut found = recorded(&dir.path().join("run"));
-    found.sort();
-    assert_eq!(found, expected.map(|(topic, count)| (topic.to_owned(), count)));
+    assert_eq!(recorded_counts(&recording), expected.map(|(name, count)| (name.to_owned(), count)));
 }
 
 #[test]
 fn samples_without_a_reader_are_reported() {
-    let (domain, dir) = (free_domain(), tempfile::tempdir().unwrap());
-    let path = |name: &str| dir.path().join(name).display().to_string();
-    std::fs::write(path("tank.csv"), ROWS).unwrap();
+    let domain = free_domain();
+    let dir = tempfile::tempdir().unwrap();
+    let csv = write_file(&dir, "tank.csv", ROWS);
     let unread = |topic: &str| format!("2 unread: no reader for `{topic}` on domain {domain}");
-    let csv = path("tank.csv");
+
     let args = ["sim", "csv", &csv, "--topic", "tank", "--speed", "0"];
-    let printed = stdout_of(&finish(start(&args, domain)));
+    let printed = run(&args, domain);
     assert!(printed.contains(&format!("tank: 2 samples written, {}", unread("tank"))), "{printed}");
-    let printed = stdout_of(&finish(start(&[&args[..], &["--json"]].concat(), domain)));
+
+    let printed = run(&[&args[..], &["--json"]].concat(), domain);
     let report: Value = serde_json::from_str(&printed).unwrap();
     let topic = &report["topics"]["tank"];
-    assert_eq!((&topic["written"], &topic["unread"]), (&2.into(), &2.into()), "{printed}");
+    assert_eq!(topic["written"], 2, "{printed}");
+    assert_eq!(topic["unread"], 2, "{printed}");
 
     let args = ["topic", "pub", "greeting", "tidewire::event::Log", "{}", "-n", "2", "-r", "50"];
-    let printed = stdout_of(&finish(start(&[&args[..], &["--wait", "0"]].concat(), domain)));
+    let printed = run(&[&args[..], &["--wait", "0"]].concat(), domain);
     assert!(printed.contains(&unread("greeting")), "{printed}");
 
-    let socket = dir.path().join("in.sock");
-    let ingress =
-        start(&["ingress", "--listen", &format!("line+unix://{}", path("in.sock"))], domain);
-    send(&socket, "brine level=1\nbrine level=2\n");
-    let printed = stdout_of(&interrupt(ingress));
-    assert!(
-        printed.contains(&format!("brine: 2 samples written, {}", unread("brine"))),
-        "{printed}"
-    );
+    let printed = run_ingress(dir.path(), domain, "brine level=1\nbrine level=2\n");
+    let expected = format!("brine: 2 samples written, {}", unread("brine"));
+    assert!(printed.contains(&expected), "{printed}");
 }

@@ -1,4 +1,5 @@
-//! The external programs of a launch file: their domain, shell syntax in their commands, and runs in which they publish nothing.
+//! The external programs of a launch file: their domain, shell syntax in their commands, and runs
+//! in which they publish nothing.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -8,7 +9,7 @@ use tidewire_bus::testing::free_domain;
 use crate::common::{command, exits_with, query, text};
 
 /// Writes a launch file into `dir`, and prepares a command for it.
-fn on_file(dir: &Path, verb: &str, yaml: &str) -> Command {
+fn command_on_launch_file(dir: &Path, verb: &str, yaml: &str) -> Command {
     std::fs::write(dir.join("a.yaml"), yaml).unwrap();
     let mut command = command(&[verb, "a.yaml"]);
     command.current_dir(dir).env_remove("TIDEWIRE_DOMAIN").env_remove("CYCLONEDDS_URI");
@@ -22,9 +23,12 @@ fn run_to_end(up: &mut Command) -> String {
     text(&output.stdout)
 }
 
-fn check(run: &str) -> Output {
+/// Runs `tidewire check` on a launch file whose line 3 is `run: RUN`.
+fn check_run_line(run: &str) -> Output {
     let dir = tempfile::tempdir().unwrap();
-    on_file(dir.path(), "check", &format!("nodes:\n  a:\n    run: {run}\n")).output().unwrap()
+    command_on_launch_file(dir.path(), "check", &format!("nodes:\n  a:\n    run: {run}\n"))
+        .output()
+        .unwrap()
 }
 
 #[test]
@@ -42,7 +46,7 @@ nodes:
         free_domain(),
         env!("CARGO_BIN_EXE_tidewire")
     );
-    let summary = run_to_end(&mut on_file(dir.path(), "up", &yaml));
+    let summary = run_to_end(&mut command_on_launch_file(dir.path(), "up", &yaml));
     assert!(!summary.contains("received nothing"), "{summary}");
     assert_eq!(query(&dir.path().join("run/recorder"), "SELECT point FROM heat"), "oven");
 }
@@ -59,7 +63,7 @@ nodes:
   unnamed: {run: *show}
   chosen: {run: *show, site: plant, env: {ROS_DOMAIN_ID: 9}}
 ";
-    run_to_end(on_file(dir.path(), "up", yaml).env("ROS_DOMAIN_ID", "5"));
+    run_to_end(command_on_launch_file(dir.path(), "up", yaml).env("ROS_DOMAIN_ID", "5"));
     for (node, expected) in [
         ("plant-site", r#"7/7/own.xml,<CycloneDDS><Domain Id="7"/></CycloneDDS>"#),
         ("zero", r#"0/0/<CycloneDDS><Domain Id="0"/></CycloneDDS>"#),
@@ -73,22 +77,26 @@ nodes:
 
 #[test]
 fn check_warns_of_shell_syntax() {
-    for (run, named) in [
+    for (run, expected) in [
+        // Operators.
         ("echo a | tee b", "`|`"),
         ("echo a>>b", "`>>`"),
         ("echo a && echo b", "`&&`"),
         ("echo a; echo b", "`;`"),
+        // Expansions. The warning names the launch file's own syntax where there is one.
         ("echo *.csv", "`*`"),
         ("echo $(date)", "`$(`"),
         ("echo \"in $PWD\"", "`${env:PWD}`"),
         ("echo ~/data", "`${env:HOME}`"),
+        // Syntax outside the script of a shell, and a second command.
         ("sh -c 'echo a' > b", "`>`"),
         (r#""echo a\necho b""#, "further lines"),
+        // The same mistakes in a list of arguments.
         ("[echo, a, '|', tee]", "`|`"),
         ("[echo, $PWD/a]", "`${env:PWD}`"),
     ] {
-        let warning = exits_with(0, &check(run));
-        assert!(warning.contains("a.yaml:3:") && warning.contains(named), "{run}: {warning}");
+        let warning = exits_with(0, &check_run_line(run));
+        assert!(warning.contains("a.yaml:3:") && warning.contains(expected), "{run}: {warning}");
     }
 }
 
@@ -100,14 +108,14 @@ fn check_accepts_text_that_is_quoted_or_goes_to_a_shell() {
         "[bash, -c, '$HOME/a | cat']",
         "[echo, 'SELECT * FROM a WHERE b > 1;', '*']",
     ] {
-        assert_eq!(exits_with(0, &check(run)), "", "{run}");
+        assert_eq!(exits_with(0, &check_run_line(run)), "", "{run}");
     }
 }
 
 #[test]
 fn a_line_that_only_a_shell_can_start_names_the_remedy() {
     for (run, remedy) in [("A=1 echo", "`env`"), ("source setup.bash", "[bash, -c,")] {
-        assert!(exits_with(1, &check(run)).contains(remedy), "{run}");
+        assert!(exits_with(1, &check_run_line(run)).contains(remedy), "{run}");
     }
 }
 
@@ -125,7 +133,7 @@ nodes:
   early: {{run: echo}}
 "
     );
-    let summary = run_to_end(&mut on_file(dir.path(), "up", &yaml));
+    let summary = run_to_end(&mut command_on_launch_file(dir.path(), "up", &yaml));
     for expected in [
         &format!("recorder listened in domain {domain}, and received nothing"),
         "run/logs/silent.log ends with: no sensor found",
@@ -134,7 +142,8 @@ nodes:
     ] {
         assert!(summary.contains(expected), "{summary}");
     }
-    let summary = run_to_end(&mut on_file(dir.path(), "up", "nodes: {a: {run: echo}}"));
+    let summary =
+        run_to_end(&mut command_on_launch_file(dir.path(), "up", "nodes: {a: {run: echo}}"));
     assert!(summary.contains("no node of `kind: record`"), "{summary}");
 }
 
@@ -144,10 +153,15 @@ fn a_line_of_an_earlier_process_does_not_make_a_program_ready() {
     let run = |script: &str, timeout: &str| {
         let ready = format!("{{log: listening, timeout: {timeout}}}");
         let yaml = format!("nodes:\n  a: {{run: [sh, -c, '{script}'], ready: {ready}}}\n");
-        on_file(dir.path(), "up", &yaml).args(["-o", "run", "--for", "10ms"]).output().unwrap()
+        command_on_launch_file(dir.path(), "up", &yaml)
+            .args(["-o", "run", "--for", "10ms"])
+            .output()
+            .unwrap()
     };
+
     exits_with(0, &run("echo listening; exec sleep 60", "30s"));
 
+    // The second run uses the same folder, whose log already says "listening".
     let error = exits_with(1, &run("exec sleep 60", "100ms"));
     assert!(error.contains("node `a` failed to start"), "{error}");
 }

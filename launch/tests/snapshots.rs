@@ -1,8 +1,11 @@
 //! Snapshots from the trigger on a robot to the incident at the office.
+//!
+//! A snapshot holds the samples around a trigger. Robot and office are real recorders, each with a
+//! folder and a domain. The test carries the upload from one folder to the other itself.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use serde_json::{Value, json};
@@ -16,35 +19,35 @@ use tidewire_store::StoreReader;
 use tidewire_types::event::{Anomaly, Incident};
 use tidewire_types::sensor::Temperature;
 
-use crate::common::{TIMEOUT, command, exits_with, text, until};
+use crate::common::{TIMEOUT, command, command_from_line, exits_with, stdout_of, until};
 
-fn record(dir: &Path, domain: u16, options: &str) -> KillOnDrop {
+fn start_recorder(dir: &Path, domain: u16, options: &str) -> KillOnDrop {
     let mut command = command(&["record", "--domain", &domain.to_string()]);
     KillOnDrop::spawn(command.args(options.split(' ')).arg("-d").arg(dir).stdout(Stdio::null()))
 }
 
-fn writer<T: TypeSupport>(bus: &Participant, topic: &str) -> Writer<T> {
+fn matched_writer<T: TypeSupport>(bus: &Participant, topic: &str) -> Writer<T> {
     let writer = bus.writer(topic, &Qos::reliable()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer
 }
 
+/// Runs a command on the recording in `dir`, and returns its standard output.
 fn run(line: &str, dir: &Path) -> String {
-    let output = command(&line.split(' ').collect::<Vec<_>>()).arg("-d").arg(dir).output().unwrap();
-    exits_with(0, &output);
-    text(&output.stdout)
+    stdout_of(&command_from_line(line).arg("-d").arg(dir).output().unwrap())
 }
 
+/// The member `snapshots` of a command's JSON output.
 fn snapshots(line: &str, dir: &Path) -> Value {
     serde_json::from_str::<Value>(&run(line, dir)).unwrap()["snapshots"].take()
 }
 
-fn recorded(dir: &Path, topic: &str) -> u64 {
+fn sample_count(dir: &Path, topic: &str) -> u64 {
     let topics = StoreReader::open(dir).map(|reader| reader.topics()).unwrap_or_default();
-    topics.iter().find(|it| it.meta.name == topic).map_or(0, |it| it.samples)
+    topics.iter().find(|stored| stored.meta.name == topic).map_or(0, |stored| stored.samples)
 }
 
-fn get(address: &str, path: &str) -> Value {
+fn http_get_json(address: &str, path: &str) -> Value {
     let mut connection = TcpStream::connect(address).unwrap();
     write!(connection, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
         .unwrap();
@@ -53,24 +56,58 @@ fn get(address: &str, path: &str) -> Value {
     serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).expect(&response)
 }
 
-/// Kills a recorder in the time after an anomaly, and starts it again. Its snapshot has 5 samples of `rt/motor`.
+/// Kills a recorder in the time after an anomaly, and starts it again. Its snapshot has 5 samples
+/// of `rt/motor`.
 fn take_interrupted_snapshot(dir: &Path) {
     let domain = free_domain();
     let options = "--ros /motor --snapshot-on anomaly --snapshot-after 1h";
-    let recorder = record(dir, domain, options);
+    let recorder = start_recorder(dir, domain, options);
     let bus = Participant::builder().domain(domain).name("base").build().unwrap();
-    let motor = writer::<Temperature>(&bus, "rt/motor");
-    let anomalies = writer::<Anomaly>(&bus, "anomaly");
+    let motor = matched_writer::<Temperature>(&bus, "rt/motor");
+    let anomalies = matched_writer::<Anomaly>(&bus, "anomaly");
     let temperature = Temperature { point: "motor".into(), celsius: 90.0 };
-    (0..2).for_each(|_| motor.write(&temperature).unwrap());
+
+    for _ in 0..2 {
+        motor.write(&temperature).unwrap();
+    }
+
     anomalies.write(&Anomaly { point: "motor".into(), ..Anomaly::default() }).unwrap();
-    until("the time before the anomaly", || recorded(dir, "rt/motor") == 2);
-    (0..3).for_each(|_| motor.write(&temperature).unwrap());
-    until("the time after it", || recorded(dir, "rt/motor") == 5);
+    until("the time before the anomaly", || sample_count(dir, "rt/motor") == 2);
+
+    for _ in 0..3 {
+        motor.write(&temperature).unwrap();
+    }
+
+    until("the time after it", || sample_count(dir, "rt/motor") == 5);
+
+    // The unfinished snapshot is listed only once a recorder has started again.
     drop(recorder);
     assert_eq!(snapshots("info --json", dir), json!([]));
-    let _recorder = record(dir, domain, options);
+
+    let _recorder = start_recorder(dir, domain, options);
     until("the list", || snapshots("info --json", dir) != json!([]));
+}
+
+/// Checks the snapshot of five temperatures and the anomaly, and returns its id.
+fn assert_listed_as_interrupted(robot: &Path) -> String {
+    let taken = snapshots("info --json", robot)[0].take();
+    assert_eq!(taken["trigger"]["topic"], "anomaly");
+    assert_eq!(taken["samples"], 6);
+    assert_eq!(taken["interrupted"], true);
+
+    let id = taken["id"].as_str().unwrap();
+    let info = run("info", robot);
+    assert!(info.lines().any(|line| line.contains(id) && line.contains("interrupted")));
+    id.to_owned()
+}
+
+/// Delivers `rt/motor` of the robot's snapshots to the office, as from the site `robot1`.
+fn upload_motor_topic(robot: PathBuf, office: &Path, cursor: PathBuf) {
+    let mut outbox = Outbox::new(robot, cursor, Box::new(|topic| topic == "rt/motor"));
+    while let Some(chunk) = outbox.next_chunk().unwrap() {
+        deliver(office, "robot1", &chunk, &|topic| topic.to_owned()).unwrap();
+        outbox.confirm().unwrap();
+    }
 }
 
 #[test]
@@ -81,17 +118,15 @@ fn a_snapshot_outlives_its_recorder_and_is_shown_with_the_incident_of_its_site()
     let start_ns = now_ns();
     take_interrupted_snapshot(&robot);
     let end_ns = now_ns();
-    let taken = snapshots("info --json", &robot)[0].take();
-    assert_eq!(taken["trigger"]["topic"], "anomaly");
-    assert_eq!((&taken["samples"], &taken["interrupted"]), (&json!(6), &json!(true)));
-    let id = taken["id"].as_str().unwrap();
-    assert!(run("info", &robot).lines().any(|it| it.contains(id) && it.contains("interrupted")));
+    let id = assert_listed_as_interrupted(&robot);
 
+    // The office has an incident at that time for each of two robots.
     let domain = free_domain();
     let address = format!("127.0.0.1:{}", free_port());
-    let _recorder = record(&office, domain, &format!("--http {address}"));
+    let _recorder = start_recorder(&office, domain, &format!("--http {address}"));
     let bus = Participant::builder().domain(domain).name("detect").build().unwrap();
-    let incidents = writer::<Incident>(&bus, "incident");
+    let incidents = matched_writer::<Incident>(&bus, "incident");
+
     for (id, point) in [("a1", "robot1/base"), ("b2", "robot2/base")] {
         let incident = Incident {
             id: id.into(),
@@ -102,25 +137,26 @@ fn a_snapshot_outlives_its_recorder_and_is_shown_with_the_incident_of_its_site()
         };
         incidents.write(&incident).unwrap();
     }
-    let mut outbox = Outbox::new(robot, dir.path().join("cursor"), Box::new(|it| it == "rt/motor"));
-    while let Some(chunk) = outbox.next_chunk().unwrap() {
-        deliver(&office, "robot1", &chunk, &|topic| topic.to_owned()).unwrap();
-        outbox.confirm().unwrap();
-    }
-    until("the incidents", || recorded(&office, "incident") == 2);
+
+    upload_motor_topic(robot, &office, dir.path().join("cursor"));
+    until("the incidents", || sample_count(&office, "incident") == 2);
     until("the import", || snapshots("info --json", &office)[0]["complete"] == true);
 
+    // Only the incident of robot1 has the snapshot, on the command line and over HTTP.
     let shown = snapshots("incident show a1 --json", &office);
-    assert_eq!((&shown[0]["id"], &shown[0]["site"]), (&json!(id), &json!("robot1")));
+    assert_eq!(shown[0]["id"], id);
+    assert_eq!(shown[0]["site"], "robot1");
     assert_eq!(shown[0]["topics"][0]["topic"], "rt/motor");
     assert_eq!(shown[0]["samples"], 5);
-    assert_eq!(get(&address, "/api/v1/incidents?id=a1")["snapshots"], shown);
+    assert_eq!(http_get_json(&address, "/api/v1/incidents?id=a1")["snapshots"], shown);
     assert_eq!(snapshots("incident show b2 --json", &office), json!([]));
-    assert_eq!(get(&address, "/api/v1/incidents?id=b2")["snapshots"], json!([]));
+    assert_eq!(http_get_json(&address, "/api/v1/incidents?id=b2")["snapshots"], json!([]));
 
+    // The suggested command for viewing the snapshot works.
     let view = shown[0]["command"].as_str().unwrap();
     let printed = run("incident show a1", &office);
     assert!(printed.contains(view) && printed.contains("rt/motor"), "{printed}");
+
     let mut view = command(&view.split(' ').skip(1).collect::<Vec<_>>());
     exits_with(0, &view.arg("--save").arg(dir.path().join("fault.rrd")).output().unwrap());
 }

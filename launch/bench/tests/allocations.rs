@@ -1,4 +1,7 @@
 //! The loan path allocates nothing that iceoryx2 does not allocate itself.
+//!
+//! A loan is a sample that is written in place in shared memory. The test carries the same samples
+//! through plain iceoryx2 and through the bus, and counts the allocations of its own thread.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -14,10 +17,10 @@ thread_local! {
 }
 
 /// Counts the allocations of each thread.
-struct Counting;
+struct CountingAllocator;
 
 // SAFETY: hands everything on to the system's allocator.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
         // SAFETY: the caller upholds the system allocator's contract.
@@ -31,14 +34,17 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static COUNTING: Counting = Counting;
+static COUNTING: CountingAllocator = CountingAllocator;
 
+const WARM_UP_SAMPLES: u64 = 200;
 const SAMPLES: u64 = 2_000;
 
-fn counted(mut carry_one: impl FnMut(u8)) -> u64 {
-    for i in 0..200 {
+/// Counts after a warm-up. `carry_one` sends and receives a sample filled with the given byte.
+fn count_allocations(mut carry_one: impl FnMut(u8)) -> u64 {
+    for i in 0..WARM_UP_SAMPLES {
         carry_one(i as u8);
     }
+
     let before = ALLOCATIONS.get();
     for i in 0..SAMPLES {
         carry_one(i as u8);
@@ -46,7 +52,7 @@ fn counted(mut carry_one: impl FnMut(u8)) -> u64 {
     ALLOCATIONS.get() - before
 }
 
-fn raw() -> u64 {
+fn iceoryx2_allocations() -> u64 {
     let node = NodeBuilder::new()
         .signal_handling_mode(SignalHandlingMode::Disabled)
         .create::<ipc::Service>()
@@ -59,24 +65,27 @@ fn raw() -> u64 {
         .unwrap();
     let subscriber = service.subscriber_builder().create().unwrap();
     let publisher = service.publisher_builder().create().unwrap();
-    counted(|fill| {
+
+    count_allocations(|fill| {
         publisher.loan_uninit().unwrap().write_payload([fill; 64]).send().unwrap();
         assert_eq!(subscriber.receive().unwrap().unwrap().payload()[63], fill);
     })
 }
 
-fn ours(transports: Transports) -> u64 {
+fn bus_allocations(transports: Transports) -> u64 {
     let domain = testing::free_domain();
     let join = |name| {
         Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
     };
-    let (near, far) = (join("near"), join("far"));
+    let near = join("near");
+    let far = join("far");
     // Under KEEP_LAST a sample that waits while the thread is not run is copied.
     let qos = Qos { history: History::KeepAll, ..Qos::reliable() };
     let reader = far.reader::<Block64>("blocks", &qos).unwrap();
     let writer = near.writer::<Block64>("blocks", &qos).unwrap();
     writer.wait_for_readers(1, Duration::from_secs(10)).unwrap();
-    counted(|fill| {
+
+    count_allocations(|fill| {
         let mut loan = writer.loan().unwrap();
         loan.data.fill(fill);
         loan.send().unwrap();
@@ -86,9 +95,9 @@ fn ours(transports: Transports) -> u64 {
 
 #[test]
 fn the_loan_path_adds_no_allocation_to_iceoryx2s() {
-    let raw = raw();
+    let raw = iceoryx2_allocations();
     for dds in [false, true] {
-        let ours = ours(Transports { dds, shm: true });
+        let ours = bus_allocations(Transports { dds, shm: true });
         assert!(ours <= raw, "{ours} allocations for {SAMPLES} samples, raw iceoryx2 makes {raw}");
     }
 }

@@ -1,12 +1,17 @@
 //! What a user sees for an invalid launch file: the location, a caret, and what to do.
+//!
+//! `error_text` and `headlines` parse a text as `l.yaml`, with command-line arguments and the
+//! made-up kinds `sim.pump`, `record` and `detect`. The first returns the whole message, the second
+//! the first line of each problem. The last tests cover encodings and typography.
 
-use crate::common::{error, heads, kinds};
 use tidewire_graph::{GraphError, Options, load, parse};
+
+use crate::common::{error_text, headlines, headlines_of, kinds};
 
 #[test]
 fn a_typo_in_a_key() {
     assert_eq!(
-        error("nodes:\n  pump1:\n    kind: sim.pump\n    respwan: always\n", &[]),
+        error_text("nodes:\n  pump1:\n    kind: sim.pump\n    respwan: always\n", &[]),
         "\
 l.yaml:4:5: the node `pump1` has no key `respwan`
   |
@@ -20,7 +25,7 @@ needs, ready, respawn, if, unless, env, cpu, nice, stop_timeout, resources, host
 #[test]
 fn a_typo_in_a_parameter() {
     assert_eq!(
-        error("nodes:\n  pump1:\n    kind: sim.pump\n    params: {raet: 5}\n", &[]),
+        error_text("nodes:\n  pump1:\n    kind: sim.pump\n    params: {raet: 5}\n", &[]),
         "\
 l.yaml:4:14: `sim.pump` has no parameter `raet`
   |
@@ -32,9 +37,7 @@ l.yaml:4:14: `sim.pump` has no parameter `raet`
 
 #[test]
 fn parameters_of_the_wrong_type() {
-    assert_eq!(
-        heads(
-            "
+    let file = "
 nodes:
   p:
     kind: sim.pump
@@ -42,9 +45,10 @@ nodes:
   r:
     kind: record
     params: {topics: {a: b}}
-",
-            &[]
-        ),
+";
+
+    assert_eq!(
+        headlines(file, &[]),
         [
             "l.yaml:5:20: `rate` is a number, and `fast` is not",
             "l.yaml:5:32: `seed` is an integer, and `1.5` is not",
@@ -59,9 +63,7 @@ nodes:
 
 #[test]
 fn every_problem_is_found_in_one_go() {
-    assert_eq!(
-        heads(
-            "
+    let file = "
 version: 2
 colour: blue
 sites: {plant: {domain: 300, peers: [10.0.0.2, hall7]}, hall: {}}
@@ -76,9 +78,10 @@ nodes:
   h: {kind: record, cwd: /, params: {dir: d}, ready: soon, respawn: {policy: sometimes, backoff: 5s, max_backoff: 1s}}
   i: {run: x, ready: {log: '(', after: 1s}, env: [a], remap: {a: [b]}}
   j k: {run: x}
-",
-            &[]
-        ),
+";
+
+    assert_eq!(
+        headlines(file, &[]),
         [
             "l.yaml:2:10: unsupported launch file version `2`",
             "l.yaml:3:1: a launch file has no key `colour`",
@@ -112,7 +115,7 @@ nodes:
 #[test]
 fn a_cycle_of_needs() {
     assert_eq!(
-        error(
+        error_text(
             "nodes:\n  a: {run: x, needs: b}\n  b: {run: x, needs: c}\n  c: {run: x, needs: [a]}\n",
             &[]
         ),
@@ -123,13 +126,13 @@ l.yaml:4:23: nodes need each other in a cycle: a -> b -> c -> a
   |                       ^
   = remove one `needs` of the cycle"
     );
-    let own = heads("nodes: {a: {run: x, needs: a}}", &[]);
-    assert_eq!(own, ["l.yaml:1:28: nodes need each other in a cycle: a -> a"]);
+    let needs_itself = headlines("nodes: {a: {run: x, needs: a}}", &[]);
+    assert_eq!(needs_itself, ["l.yaml:1:28: nodes need each other in a cycle: a -> a"]);
 }
 
 #[test]
 fn needing_what_is_left_out() {
-    let text = error(
+    let text = error_text(
         "args: {view: false}\nnodes: {a: {run: x, needs: v}, v: {run: x, if: '${view}'}}",
         &[],
     );
@@ -144,7 +147,7 @@ args: {speed: 1.0, mode: {default: a, choices: [a, b]}, must: {help: needed}, on
 nodes: {a: {run: x}}
 ";
     assert_eq!(
-        error(file, &["sped:=2", "must:=1"]),
+        error_text(file, &["sped:=2", "must:=1"]),
         "\
 argument:1:1: the launch file has no argument `sped`
   |
@@ -153,7 +156,7 @@ argument:1:1: the launch file has no argument `sped`
   = did you mean `speed`? known: speed, mode, must, on"
     );
     assert_eq!(
-        heads(file, &["speed:=fast", "mode:=c", "on:=3", "speed", "on:=4"]),
+        headlines(file, &["speed:=fast", "mode:=c", "on:=3", "speed", "on:=4"]),
         [
             "argument:1:1: `speed` is not an argument",
             "argument:1:1: `on` is given twice",
@@ -168,7 +171,7 @@ argument:1:1: the launch file has no argument `sped`
 #[test]
 fn unknown_names_in_braces() {
     assert_eq!(
-        error("args: {speed: 1}\nnodes:\n  a: {run: [x, \"--s=${sped}\"]}\n", &[]),
+        error_text("args: {speed: 1}\nnodes:\n  a: {run: [x, \"--s=${sped}\"]}\n", &[]),
         "\
 l.yaml:3:21: no argument `sped`
   |
@@ -176,7 +179,7 @@ l.yaml:3:21: no argument `sped`
   |                     ^^^^^^^
   = did you mean `speed`? known: speed; or declare it under `args:`"
     );
-    let found = heads("nodes:\n  a: {run: ['${env:TIDEWIRE_NOT_SET}', '${x']}", &[]);
+    let found = headlines("nodes:\n  a: {run: ['${env:TIDEWIRE_NOT_SET}', '${x']}", &[]);
     assert_eq!(
         found,
         [
@@ -188,6 +191,7 @@ l.yaml:3:21: no argument `sped`
 
 #[test]
 fn conditions_that_cannot_be_read() {
+    // Each expected problem begins with its column.
     for (condition, problem) in [
         ("view", "26: `view` is neither true nor false"),
         ("${view} == ", "37: a value is missing here"),
@@ -197,10 +201,11 @@ fn conditions_that_cannot_be_read() {
         ("not", "29: a value is missing here"),
     ] {
         let text = format!("args: {{view: true}}\nnodes: {{a: {{run: x, if: '{condition}'}}}}");
-        assert_eq!(heads(&text, &[]), [format!("l.yaml:2:{problem}")], "{condition}");
+        assert_eq!(headlines(&text, &[]), [format!("l.yaml:2:{problem}")], "{condition}");
     }
+
     assert_eq!(
-        error("args: {view: true}\nnodes: {a: {run: x, if: 'on and view'}}", &[]),
+        error_text("args: {view: true}\nnodes: {a: {run: x, if: 'on and view'}}", &[]),
         "\
 l.yaml:2:33: `view` is neither true nor false
   |
@@ -213,7 +218,7 @@ l.yaml:2:33: `view` is neither true nor false
 #[test]
 fn malformed_yaml() {
     assert_eq!(
-        error("nodes:\n\ta: {run: x}\n", &[]),
+        error_text("nodes:\n\ta: {run: x}\n", &[]),
         "\
 l.yaml:2:1: a tab as indentation, which YAML forbids
   |
@@ -221,17 +226,17 @@ l.yaml:2:1: a tab as indentation, which YAML forbids
   | ^
   = indent with spaces"
     );
-    assert!(heads("nodes: {a: {run: x}", &[])[0].contains("not well-formed YAML"));
-    assert!(heads("nodes: [a\nb: c", &[])[0].contains("not well-formed YAML"));
-    assert_eq!(heads("", &[]), ["l.yaml:1:1: the file is empty"]);
-    assert_eq!(heads("# only a comment", &[]), ["l.yaml:1:1: the file is empty"]);
-    assert_eq!(heads("--- {nodes: {}}\n--- {nodes: {}}", &[]).len(), 1);
-    assert_eq!(heads("[a, b]", &[]), ["l.yaml:1:1: a launch file must be a map, found a list"]);
-    assert_eq!(heads("version: 1", &[]), ["l.yaml:1:1: the file has no nodes"]);
+    assert!(headlines("nodes: {a: {run: x}", &[])[0].contains("not well-formed YAML"));
+    assert!(headlines("nodes: [a\nb: c", &[])[0].contains("not well-formed YAML"));
+    assert_eq!(headlines("", &[]), ["l.yaml:1:1: the file is empty"]);
+    assert_eq!(headlines("# only a comment", &[]), ["l.yaml:1:1: the file is empty"]);
+    assert_eq!(headlines("--- {nodes: {}}\n--- {nodes: {}}", &[]).len(), 1);
+    assert_eq!(headlines("[a, b]", &[]), ["l.yaml:1:1: a launch file must be a map, found a list"]);
+    assert_eq!(headlines("version: 1", &[]), ["l.yaml:1:1: the file has no nodes"]);
     for text in ["nodes: {a: {run: !mine x}}", "nodes: !mine {a: {run: x}}", "nodes: !mine []"] {
-        assert!(heads(text, &[])[0].contains("tags such as `!mine`"), "{text}");
+        assert!(headlines(text, &[])[0].contains("tags such as `!mine`"), "{text}");
     }
-    assert_eq!(heads("nodes: {[a]: {run: x}}", &[]), ["l.yaml:1:9: a list as a key"]);
+    assert_eq!(headlines("nodes: {[a]: {run: x}}", &[]), ["l.yaml:1:9: a list as a key"]);
 }
 
 #[test]
@@ -244,7 +249,7 @@ fn malformed_yaml_gets_a_remedy_for_common_errors() {
         ("nodes: {a: {run: *nope}}", "`*name` repeats what `&name` marks"),
         ("nodes:\n  a:\n    run: x\n   site: y", "check indentation"),
     ] {
-        let found = error(text, &[]);
+        let found = error_text(text, &[]);
         assert!(found.contains(&format!("= {remedy}")), "{found}");
     }
 }
@@ -252,7 +257,7 @@ fn malformed_yaml_gets_a_remedy_for_common_errors() {
 #[test]
 fn keys_that_stand_twice() {
     assert_eq!(
-        error("nodes:\n  a: {run: x}\n  b: {run: x, run: y}\n  a: {run: z}\n", &[]),
+        error_text("nodes:\n  a: {run: x}\n  b: {run: x, run: y}\n  a: {run: z}\n", &[]),
         "\
 l.yaml:3:15: duplicate key `run`; the first is on line 3
   |
@@ -266,25 +271,29 @@ l.yaml:4:3: duplicate key `a`; the first is on line 2
   |   ^
   = keep one of them, or rename it"
     );
-    let found = heads("nodes: [{name: a, run: x}, {name: a, run: y}, {run: z}]", &[]);
+    let found = headlines("nodes: [{name: a, run: x}, {name: a, run: y}, {run: z}]", &[]);
     assert_eq!(found[0], "l.yaml:1:35: a second node `a`; the first is at l.yaml:1:16");
     assert_eq!(found[1], "l.yaml:1:47: the node has no name");
 }
 
 #[test]
 fn alias_bombs_and_deep_nesting_end_early() {
+    // Each anchor repeats the previous one ten times, which makes 10^10 values.
     let mut bomb = String::from("x-0: &a0 [x, x, x, x, x, x, x, x, x, x]\n");
     for i in 1..10 {
         let items = vec![format!("*a{}", i - 1); 10].join(", ");
         bomb += &format!("x-{i}: &a{i} [{items}]\n");
     }
-    assert!(heads(&bomb, &[])[0].contains("more than 100000 values"));
+
+    assert!(headlines(&bomb, &[])[0].contains("more than 100000 values"));
+
     let deep = "nodes: ".to_owned() + &"[".repeat(100_000);
-    let found = heads(&deep, &[]);
+    let found = headlines(&deep, &[]);
     assert!(found[0].contains("nest deeper than 64"), "{found:?}");
+
     let deep = "a: ".to_owned() + &"{a: ".repeat(2_000);
-    assert!(heads(&deep, &[])[0].contains("nest deeper than 64"));
-    assert!(heads("a: &a [*a]", &[])[0].contains("alias"));
+    assert!(headlines(&deep, &[])[0].contains("nest deeper than 64"));
+    assert!(headlines("a: &a [*a]", &[])[0].contains("alias"));
 }
 
 #[test]
@@ -297,14 +306,14 @@ fn includes_that_go_wrong() {
     write("c.yaml", "args: {must: {help: x}}\nnodes: {n: {run: x, kid: y}}\n");
     write("d.yaml", "include:\n  - c.yaml\n  - {file: c.yaml, args: {must: 1, mist: 2}}\n");
     let kinds = kinds();
-    let find = |name: &str| {
+    let headlines_in = |name: &str| {
         let error = load(path(name), &Options { kinds: &kinds, ..Options::default() }).unwrap_err();
         let root = format!("{}/", folder.path().display());
-        let heads = error.problems().iter().map(|p| format!("{}: {}", p.span, p.what));
-        heads.map(|head| head.replace(&root, "")).collect::<Vec<_>>()
+        headlines_of(&error).iter().map(|line| line.replace(&root, "")).collect::<Vec<_>>()
     };
+
     assert_eq!(
-        find("a.yaml"),
+        headlines_in("a.yaml"),
         [
             "a.yaml:1:26: cannot read gone.yaml: No such file or directory (os error 2)",
             "a.yaml:1:38: the include has no file",
@@ -312,7 +321,7 @@ fn includes_that_go_wrong() {
         ]
     );
     assert_eq!(
-        find("d.yaml"),
+        headlines_in("d.yaml"),
         [
             "d.yaml:2:5: the argument `must` has no value",
             "d.yaml:3:36: the launch file has no argument `mist`",
@@ -320,6 +329,7 @@ fn includes_that_go_wrong() {
             "c.yaml:2:21: the node `n` has no key `kid`",
         ]
     );
+
     let error = load(path("none.yaml"), &Options::default()).unwrap_err();
     assert!(matches!(error, GraphError::Read { .. }));
 }
@@ -342,7 +352,7 @@ l.yaml:1:26: `Senser` gives no QoS
 
 #[test]
 fn a_site_and_a_domain_must_agree() {
-    let found = heads("sites: {s: {domain: 1}}\nnodes: {a: {run: x, site: s, domain: 2}}", &[]);
+    let found = headlines("sites: {s: {domain: 1}}\nnodes: {a: {run: x, site: s, domain: 2}}", &[]);
     assert_eq!(found, ["l.yaml:2:38: domain 2, but the site `s` is domain 1"]);
 }
 
@@ -360,18 +370,20 @@ include: []
 ";
     let kinds = kinds();
     let options = Options { kinds: &kinds, ..Options::default() };
+
+    // At every third byte, cut the file off, and insert each piece of YAML syntax.
     for cut in (0..good.len()).step_by(3).filter(|cut| good.is_char_boundary(*cut)) {
         let _ = parse("cut.yaml", &good[..cut], &options);
-        for c in ["{", "}", "'", "\"", "é", "\t", "$", "${", "&a", "*a", ":", "-", "\n"] {
+        for syntax in ["{", "}", "'", "\"", "é", "\t", "$", "${", "&a", "*a", ":", "-", "\n"] {
             let mut changed = good.to_owned();
-            changed.insert_str(cut, c);
+            changed.insert_str(cut, syntax);
             let _ = parse("changed.yaml", &changed, &options);
         }
     }
 }
 
-/// A folder with one file of these bytes; what the user sees for it.
-fn saved(bytes: &[u8]) -> Result<tidewire_graph::Graph, String> {
+/// Loads these bytes as the file `yard.yml`. An error is the message that the user sees.
+fn load_bytes(bytes: &[u8]) -> Result<tidewire_graph::Graph, String> {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("yard.yml");
     std::fs::write(&path, bytes).unwrap();
@@ -389,6 +401,7 @@ fn a_file_is_read_however_an_editor_saves_it() {
         "\u{feff}".encode_utf16().chain(crlf.encode_utf16()).flat_map(order).collect()
     };
     let json = "{\n\t\"nodes\": {\n\t\t\"crane1\": {\"kind\": \"sim.pump\", \"namespace\": \"hafen/süd\"}\n\t}\n}\n";
+
     for bytes in [
         text.as_bytes(),
         crlf.as_bytes(),
@@ -398,7 +411,7 @@ fn a_file_is_read_however_an_editor_saves_it() {
         &utf16(u16::to_be_bytes),
         json.as_bytes(),
     ] {
-        let graph = saved(bytes).unwrap_or_else(|error| panic!("{error}"));
+        let graph = load_bytes(bytes).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(graph.nodes[0].writes[0], "hafen/süd/vibration");
     }
 }
@@ -407,7 +420,7 @@ fn a_file_is_read_however_an_editor_saves_it() {
 fn an_error_has_its_location_with_any_line_ending() {
     let text = "\u{feff}nodes:\n  crane1:\n    kind: sim.pmup\n";
     for end in ["\n", "\r\n", "\r"] {
-        let error = saved(text.replace('\n', end).as_bytes()).unwrap_err();
+        let error = load_bytes(text.replace('\n', end).as_bytes()).unwrap_err();
         assert!(error.starts_with("yard.yml:3:11: "), "{error}");
         assert!(error.contains("\n3 |     kind: sim.pmup\n"), "{error}");
     }
@@ -415,8 +428,9 @@ fn an_error_has_its_location_with_any_line_ending() {
 
 #[test]
 fn bytes_of_a_legacy_code_page_are_named() {
-    let error = saved(b"nodes:\r\n  crane1:\r\n    kind: sim.pump\r\n    help: \"s\xfcd\"\r\n")
-        .unwrap_err();
+    let error =
+        load_bytes(b"nodes:\r\n  crane1:\r\n    kind: sim.pump\r\n    help: \"s\xfcd\"\r\n")
+            .unwrap_err();
     assert!(error.starts_with("yard.yml:4:13: byte 0xfc is not UTF-8"), "{error}");
     assert!(error.ends_with("= save the file as UTF-8"), "{error}");
 }
@@ -434,7 +448,9 @@ fn an_included_file_is_read_the_same_way() {
     let kinds = kinds();
     let options = Options { kinds: &kinds, ..Options::default() };
     std::fs::write(&outer, "include: inner.yml\r\n").unwrap();
+
     assert_eq!(load(&outer, &options).unwrap().nodes[0].name, "crane1");
+
     std::fs::write(&outer, "include: [inner.yml, old.yml]\r\n").unwrap();
     let error = load(&outer, &options).unwrap_err().to_string();
     assert!(error.contains("old.yml:2:4: byte 0xe4 is not UTF-8"), "{error}");
@@ -442,7 +458,7 @@ fn an_included_file_is_read_the_same_way() {
 
 #[test]
 fn characters_that_only_look_like_yaml_are_named() {
-    for (text, place) in [
+    for (text, expected) in [
         (
             "nodes:\n  p:\n    kind:\u{a0}sim.pump\n",
             "l.yaml:3:10: a whitespace character that is not a plain space (U+00A0)",
@@ -470,7 +486,7 @@ fn characters_that_only_look_like_yaml_are_named() {
         ),
         ("nodes:\n\tp: {run: x}\n", "l.yaml:2:1: a tab as indentation, which YAML forbids"),
     ] {
-        assert_eq!(heads(text, &[]), [place], "{text}");
+        assert_eq!(headlines(text, &[]), [expected], "{text}");
     }
 }
 

@@ -1,14 +1,19 @@
-//! What launch files come to when nothing is wrong with them.
+//! The graphs that valid launch files resolve to, and their diagrams.
+//!
+//! `parse_graph` parses a text as `l.yaml`, with command-line arguments and made-up kinds:
+//! `sim.pump` writes `vibration` and `current`, `detect` writes `/anomaly`, and `record` reads all
+//! topics by default.
 
 use std::time::Duration;
 
-use crate::common::{graph, kinds};
 use serde_json::json;
 use tidewire_graph::{
     Command, Graph, Options, ReadyWhen, Respawn, RespawnPolicy, load, to_dot, to_mermaid,
 };
 
-fn names(graph: &Graph) -> Vec<&str> {
+use crate::common::{kinds, parse_graph};
+
+fn node_names(graph: &Graph) -> Vec<&str> {
     graph.nodes.iter().map(|node| node.name.as_str()).collect()
 }
 
@@ -19,7 +24,7 @@ fn params(graph: &Graph, node: &str) -> serde_json::Value {
     }
 }
 
-const FULL: &str = r#"
+const FILE_WITH_EVERY_KEY: &str = r#"
 version: 1
 args:
   speed: {default: 1.0, help: "how fast"}
@@ -31,7 +36,7 @@ nodes:
   pump1:
     kind: sim.pump
     site: plant
-    params: {rate: "${speed}", seed: 7, faults: yes-not, mode: rough}
+    params: {rate: "${speed}", seed: 7, faults: true, mode: rough}
     remap: {vibration: pump1/vib, current: /motor}
     namespace: north
     qos: tidewire::Sensor
@@ -53,25 +58,43 @@ nodes:
 
 #[test]
 fn every_key_of_a_node_is_read() {
-    let graph = graph(&FULL.replace("yes-not", "true"), &["speed:=20"]);
-    assert_eq!(names(&graph), ["recorder", "pump1", "custom"]);
+    let graph = parse_graph(FILE_WITH_EVERY_KEY, &["speed:=20"]);
+    assert_eq!(node_names(&graph), ["recorder", "pump1", "custom"]);
+    assert_pump_settings(&graph);
+    assert_pump_supervision(&graph);
+    assert_custom_program(&graph);
+
+    let recorder = graph.node("recorder").unwrap();
+    assert_eq!(recorder.readiness.when, ReadyWhen::Signal);
+    assert_eq!(recorder.reads, ["plant/vibration"]);
+
+    assert_eq!(graph.sites.len(), 2);
+    assert_eq!(graph.args[0].value, json!(20));
+    assert!(graph.args[0].given && !graph.args[1].given);
+}
+
+fn assert_pump_settings(graph: &Graph) {
     let pump = graph.node("pump1").unwrap();
     assert_eq!(pump.site.as_deref(), Some("plant"));
     assert_eq!((pump.domain, pump.namespace.as_str()), (10, "plant/north"));
-    assert_eq!(
-        (&pump.interfaces[..], &pump.peers[..]),
-        (&["eth1".into()][..], &["10.0.0.2".into(), "10.0.0.3".into()][..])
-    );
+    assert_eq!(pump.interfaces, ["eth1"]);
+    assert_eq!(pump.peers, ["10.0.0.2", "10.0.0.3"]);
     assert_eq!(pump.participant_name(), "plant/pump1");
     assert_eq!(
-        params(&graph, "pump1"),
+        params(graph, "pump1"),
         json!({"rate": 20.0, "seed": 7, "faults": true, "mode": "rough"})
     );
+
+    // A topic is remapped first. It then gets the namespace, unless it begins with a slash.
     assert_eq!(pump.topic("vibration"), "plant/north/pump1/vib");
     assert_eq!(pump.topic("current"), "motor");
     assert_eq!(pump.topic("other"), "plant/north/other");
     assert_eq!(pump.writes, ["plant/north/pump1/vib", "motor"]);
     assert_eq!(pump.qos.as_deref(), Some("tidewire::Sensor"));
+}
+
+fn assert_pump_supervision(graph: &Graph) {
+    let pump = graph.node("pump1").unwrap();
     assert_eq!(pump.needs, ["recorder"]);
     assert_eq!(pump.readiness.when, ReadyWhen::After(Duration::from_secs(2)));
     assert_eq!(pump.readiness.timeout, Duration::from_secs(60));
@@ -89,7 +112,9 @@ fn every_key_of_a_node_is_read() {
     assert_eq!(pump.nice, -5);
     assert_eq!(pump.stop_timeout, Duration::from_millis(500));
     assert_eq!(pump.origin.to_string(), "l.yaml:10:3");
+}
 
+fn assert_custom_program(graph: &Graph) {
     let custom = graph.node("custom").unwrap();
     assert_eq!(
         custom.command,
@@ -100,11 +125,6 @@ fn every_key_of_a_node_is_read() {
     );
     assert_eq!((custom.site.as_deref(), custom.domain), (None, 5));
     assert_eq!(custom.readiness.when, ReadyWhen::Log("listening on \\d+".to_owned()));
-    assert_eq!(graph.node("recorder").unwrap().readiness.when, ReadyWhen::Signal);
-    assert_eq!(graph.node("recorder").unwrap().reads, ["plant/vibration"]);
-    assert_eq!(graph.sites.len(), 2);
-    assert_eq!(graph.args[0].value, json!(20));
-    assert!(graph.args[0].given && !graph.args[1].given);
 }
 
 #[test]
@@ -116,10 +136,10 @@ nodes:
     kind: record
     params:
       dir: out/${args.n}-${name}-$${n}$
-      extra: {a: "${n}", b: ${n}, c: "${name}", d: "${on}", e: "n${n}", f: [1, "1", 1.5, ~, x]}
-"#
-    .replace("b: ${n},", "");
-    let graph = graph(&text, &[]);
+      extra: {a: "${n}", c: "${name}", d: "${on}", e: "n${n}", f: [1, "1", 1.5, ~, x]}
+"#;
+
+    let graph = parse_graph(text, &[]);
     assert_eq!(
         params(&graph, "r"),
         json!({
@@ -131,11 +151,12 @@ nodes:
 
 #[test]
 fn the_environment_and_the_folder_can_be_used() {
-    let graph = graph(
+    let graph = parse_graph(
         "nodes: {a: {run: ['${env:TIDEWIRE_NOT_SET:-none}', '${launch_dir}/x', '${env:PATH}']}}",
         &[],
     );
-    let Command::Executable { argv, .. } = &graph.nodes[0].command else { panic!() };
+    let Command::Executable { argv, .. } = &graph.nodes[0].command else { panic!("not a program") };
+
     assert_eq!(argv[0], "none");
     assert_eq!(argv[1], "./x");
     assert_eq!(argv[2], std::env::var("PATH").unwrap());
@@ -143,11 +164,13 @@ fn the_environment_and_the_folder_can_be_used() {
 
 #[test]
 fn conditions_choose_nodes() {
-    for (condition, expected) in [
+    for (condition, holds) in [
+        // Single values.
         ("true", true),
         ("no", false),
         ("${view}", true),
         ("not ${view}", false),
+        // Comparisons, and their combinations.
         ("${mode} == fast", true),
         ("${mode} != fast", false),
         ("${mode} == 'fast' and ${n} == 2.0", true),
@@ -161,19 +184,19 @@ fn conditions_choose_nodes() {
             "args: {{view: true, mode: fast, n: 2, text: ''}}\n\
              nodes:\n  always: {{run: x}}\n  a:\n    run: x\n    if: {condition}\n  b:\n    run: x\n    unless: {condition}\n"
         );
-        let graph = graph(&text, &[]);
-        let expected = if expected { "a" } else { "b" };
-        assert_eq!(names(&graph), ["always", expected], "{condition}");
+        let graph = parse_graph(&text, &[]);
+        let expected = if holds { "a" } else { "b" };
+        assert_eq!(node_names(&graph), ["always", expected], "{condition}");
     }
 }
 
 #[test]
 fn nodes_start_after_what_they_need_and_else_in_their_order() {
-    let graph = graph(
+    let graph = parse_graph(
         "nodes: {a: {run: x, needs: [d, c]}, b: {run: x}, c: {run: x, needs: d}, d: {run: x}}",
         &[],
     );
-    assert_eq!(names(&graph), ["d", "c", "a", "b"]);
+    assert_eq!(node_names(&graph), ["d", "c", "a", "b"]);
     assert_eq!(graph.node("a").unwrap().needs, ["d", "c"]);
 }
 
@@ -182,13 +205,13 @@ fn a_need_may_be_optional() {
     let text = "
 args: {view: false}
 nodes: {a: {run: x, needs: ['v?', b]}, v: {run: x, if: '${view}'}, b: {run: x}}";
-    assert_eq!(graph(text, &[]).node("a").unwrap().needs, ["b"]);
-    assert_eq!(graph(text, &["view:=true"]).node("a").unwrap().needs, ["v", "b"]);
+    assert_eq!(parse_graph(text, &[]).node("a").unwrap().needs, ["b"]);
+    assert_eq!(parse_graph(text, &["view:=true"]).node("a").unwrap().needs, ["v", "b"]);
 }
 
 #[test]
 fn nodes_may_be_a_list_and_anchors_merge() {
-    let graph = graph(
+    let graph = parse_graph(
         "
 x-base: &base {kind: sim.pump, respawn: never, env: {A: 1}}
 x-more: &more {nice: 3, respawn: always}
@@ -199,7 +222,7 @@ nodes:
 ",
         &[],
     );
-    assert_eq!(names(&graph), ["a", "b"]);
+    assert_eq!(node_names(&graph), ["a", "b"]);
     let (a, b) = (&graph.nodes[0], &graph.nodes[1]);
     assert_eq!((a.nice, b.nice), (1, 3));
     assert_eq!(b.respawn.policy, RespawnPolicy::Never);
@@ -208,7 +231,7 @@ nodes:
 
 #[test]
 fn the_files_defaults_apply_unless_a_node_overrides_them() {
-    let graph = graph(
+    let graph = parse_graph(
         "
 domain: 7
 namespace: top
@@ -243,6 +266,7 @@ fn includes_bring_arguments_names_and_namespaces() {
         std::fs::write(&path, text).unwrap();
         path
     };
+
     write("parts/qos.xml", "<dds/>");
     write(
         "parts/pump.yaml",
@@ -271,7 +295,7 @@ include:
     let graph = load(&top, &Options { kinds: &kinds, ..Options::default() })
         .unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(
-        names(&graph),
+        node_names(&graph),
         [
             "recorder",
             "pump1/sensor",
@@ -289,7 +313,7 @@ include:
     let qos = format!("{}::P", folder.path().join("parts/qos.xml").display());
     assert_eq!(driver.qos.as_deref(), Some(qos.as_str()));
     let Command::Executable { cwd, .. } = &graph.node("pump2/sensor").unwrap().command else {
-        panic!()
+        panic!("not a program")
     };
     assert_eq!(cwd.as_deref(), Some(folder.path().join("parts/bin").as_path()));
     assert_eq!(graph.files.len(), 3);
@@ -297,7 +321,7 @@ include:
 
 #[test]
 fn diagrams_show_sites_topics_and_needs() {
-    let graph = graph(
+    let graph = parse_graph(
         "
 sites: {plant: {domain: 10}}
 nodes:
@@ -347,7 +371,7 @@ flowchart LR
 
 #[test]
 fn the_graph_goes_out_as_json() {
-    let graph = graph("nodes: {a: {run: x}}", &[]);
+    let graph = parse_graph("nodes: {a: {run: x}}", &[]);
     let json = serde_json::to_value(&graph).unwrap();
     assert_eq!(json["nodes"][0]["command"]["executable"]["argv"], json!(["x"]));
     assert_eq!(json["nodes"][0]["origin"], json!("l.yaml:1:9"));

@@ -1,6 +1,10 @@
-//! Kinds to test with, and short ways to read a file.
+//! Three made-up node kinds, and helpers that parse a text as the launch file `l.yaml` with them.
+//!
+//! `args` are the `name:=value` arguments of the command line.
 
-use tidewire_graph::{Graph, KindSchema, Options, ParamSpec, ParamType, TopicHint, parse};
+use tidewire_graph::{
+    Graph, GraphError, KindSchema, Options, ParamSpec, ParamType, TopicHint, parse,
+};
 
 pub fn kinds() -> Vec<KindSchema> {
     vec![
@@ -42,28 +46,32 @@ pub fn kinds() -> Vec<KindSchema> {
     ]
 }
 
-/// The graph of `l.yaml`.
-pub fn graph(text: &str, args: &[&str]) -> Graph {
-    read(text, args).unwrap_or_else(|error| panic!("{error}"))
+/// The graph of a valid file.
+pub fn parse_graph(text: &str, args: &[&str]) -> Graph {
+    try_parse(text, args).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// What the user sees for it.
-pub fn error(text: &str, args: &[&str]) -> String {
-    match read(text, args) {
+/// The whole message that the user sees for an invalid file.
+pub fn error_text(text: &str, args: &[&str]) -> String {
+    match try_parse(text, args) {
         Ok(graph) => panic!("no error: {graph:#?}"),
         Err(error) => error.to_string(),
     }
 }
 
-/// The first lines of each problem.
-pub fn heads(text: &str, args: &[&str]) -> Vec<String> {
-    match read(text, args) {
+/// The first line of each problem of an invalid file: `file:line:column: what`.
+pub fn headlines(text: &str, args: &[&str]) -> Vec<String> {
+    match try_parse(text, args) {
         Ok(graph) => panic!("no error: {graph:#?}"),
-        Err(error) => error.problems().iter().map(|p| format!("{}: {}", p.span, p.what)).collect(),
+        Err(error) => headlines_of(&error),
     }
 }
 
-fn read(text: &str, args: &[&str]) -> Result<Graph, tidewire_graph::GraphError> {
+pub fn headlines_of(error: &GraphError) -> Vec<String> {
+    error.problems().iter().map(|problem| format!("{}: {}", problem.span, problem.what)).collect()
+}
+
+fn try_parse(text: &str, args: &[&str]) -> Result<Graph, GraphError> {
     let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
     let kinds = kinds();
     parse("l.yaml", text, &Options { kinds: &kinds, args: &args, check_qos: None })
