@@ -1,4 +1,6 @@
 //! A bridge among other programs on zenoh: those that put samples, and bridges of older releases.
+//!
+//! The bridge of the site `here` runs on a thread. A plain zenoh session plays the site `there`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,14 +17,18 @@ use tidewire_skip::until;
 use zenoh::Wait;
 use zenoh::qos::CongestionControl;
 
-/// Another site, without a bridge.
-fn site(endpoint: &str) -> zenoh::Session {
+/// The CDR header and four bytes.
+const PAYLOAD: [u8; 8] = [0, 1, 0, 0, 1, 2, 3, 4];
+
+/// Opens a zenoh session that knows only the bridge at `endpoint`.
+fn connect_session(endpoint: &str) -> zenoh::Session {
     let mut config = zenoh::Config::default();
     let settings = [
         ("listen/endpoints", "[\"tcp/127.0.0.1:0\"]".to_owned()),
         ("connect/endpoints", format!("[\"{endpoint}\"]")),
         ("scouting/multicast/enabled", "false".to_owned()),
     ];
+
     for (key, value) in settings {
         config.insert_json5(key, &value).unwrap();
     }
@@ -30,7 +36,7 @@ fn site(endpoint: &str) -> zenoh::Session {
 }
 
 /// Sends as fast as the bridge takes it.
-fn send(session: &zenoh::Session, keep_sending: &AtomicBool) {
+fn flood(session: &zenoh::Session, keep_sending: &AtomicBool) {
     let key = key_of("there", "topic");
     for sequence in 1.. {
         if !keep_sending.load(Ordering::Relaxed) {
@@ -48,7 +54,7 @@ fn send(session: &zenoh::Session, keep_sending: &AtomicBool) {
             key: [0; 16],
             state: 0,
         };
-        let put = session.put(&key, [0, 1, 0, 0, 1, 2, 3, 4]).attachment(header.to_bytes());
+        let put = session.put(&key, PAYLOAD).attachment(header.to_bytes());
         put.congestion_control(CongestionControl::Block).wait().unwrap();
     }
 }
@@ -70,17 +76,21 @@ impl Bridge {
             listen: vec![endpoint.clone()],
             ..BridgeOptions::default()
         };
-        let (stop, stats) = (Arc::new(AtomicBool::new(false)), BridgeStats::default());
-        let (up, ready) = std::sync::mpsc::channel();
+        let stop = Arc::new(AtomicBool::new(false));
+        let stats = BridgeStats::default();
+
+        let (ready_sender, ready) = std::sync::mpsc::channel();
         let thread = thread::spawn({
-            let (stop, stats) = (stop.clone(), stats.clone());
-            let opened = move || up.send(()).unwrap();
+            let stop = stop.clone();
+            let stats = stats.clone();
+            let opened = move || ready_sender.send(()).unwrap();
             move || run(&options, &TypeRegistry::default(), &stop, &stats, opened).unwrap()
         });
         ready.recv_timeout(Duration::from_secs(20)).expect("the bridge opens");
         Self { endpoint, stop, stats, thread }
     }
 
+    /// Stops the bridge, and fails if it does not end.
     fn end(self) {
         self.stop.store(true, Ordering::Relaxed);
         until("the bridge has ended", || self.thread.is_finished());
@@ -93,21 +103,28 @@ fn a_bridge_ends_while_another_site_keeps_sending() {
     let bridge = Bridge::start(free_domain());
     let keep_sending = Arc::new(AtomicBool::new(true));
     let sender = thread::spawn({
-        let (keep_sending, endpoint) = (keep_sending.clone(), bridge.endpoint.clone());
-        move || send(&site(&endpoint), &keep_sending)
+        let keep_sending = keep_sending.clone();
+        let endpoint = bridge.endpoint.clone();
+        move || flood(&connect_session(&endpoint), &keep_sending)
     });
+
     until("samples cross", || bridge.stats.received.load(Ordering::Relaxed) > 0);
+
     bridge.end();
+
     keep_sending.store(false, Ordering::Relaxed);
     sender.join().unwrap();
 }
 
-/// They subscribe to all topics and know only version 1 of headers. They warn their user of other versions.
+/// Older bridges subscribe to all topics and know only version 1 of headers. They warn their user
+/// of other versions.
 #[test]
 fn a_bridge_of_an_older_release_is_notified_that_it_is_too_old() {
     let domain = free_domain();
     let bridge = Bridge::start(domain);
-    let older = site(&bridge.endpoint);
+
+    // Subscribe and announce a bridge, as an older release does.
+    let older = connect_session(&bridge.endpoint);
     let samples = older.declare_subscriber("tidewire/*/**").wait().unwrap();
     let _token = older.liveliness().declare_token("tidewire/there/@bridge").wait().unwrap();
 
@@ -115,13 +132,16 @@ fn a_bridge_of_an_older_release_is_notified_that_it_is_too_old() {
     let writer = bus.raw_writer(&RawTopic::new("a//topic", "T", false), &Qos::reliable()).unwrap();
     let mut notice = None;
     until("it is notified", || {
-        writer.write(&[0, 1, 0, 0, 1, 2, 3, 4], 1, None).unwrap();
+        writer.write(&PAYLOAD, 1, None).unwrap();
         notice = samples.try_recv().unwrap();
         notice.is_some()
     });
+
     let notice = notice.unwrap();
     assert_eq!(notice.key_expr().as_str(), key_of("here", "a//topic"));
+
     let header = Header::parse(&notice.attachment().unwrap().to_bytes());
     assert!(matches!(header, Err(HeaderError::Version(2))), "{header:?}");
+
     bridge.end();
 }
