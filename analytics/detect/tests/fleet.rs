@@ -1,4 +1,7 @@
 //! Robots with equal names behind a bridge: each has its own series, and its own diagnostics.
+//!
+//! Each robot is a site. The tests stand in for the bridge: they publish simulated vibration
+//! through proxy writers, and read the ROS diagnostics that the detector sends to each site.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,6 +29,7 @@ use crate::common::*;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+// The levels of a ROS `DiagnosticStatus`.
 const WARN: u64 = 1;
 const ERROR: u64 = 2;
 const STALE: u64 = 3;
@@ -63,11 +67,11 @@ impl Detector {
     fn feed(&self, writer: &RawWriter, payloads: &[Vec<u8>]) {
         writer.wait_for_readers(1, TIMEOUT).unwrap();
         let before = self.stats.snapshot().samples;
-        for (at, payload) in payloads.iter().enumerate() {
-            writer.write(payload, START + at as i64 * MS, None).unwrap();
-            if at % 200 == 199 {
+        for (row, payload) in payloads.iter().enumerate() {
+            writer.write(payload, time_of_row(row), None).unwrap();
+            if row % 200 == 199 {
                 until("the detector has the samples", || {
-                    self.stats.snapshot().samples > before + at as u64
+                    self.stats.snapshot().samples > before + row as u64
                 });
             }
         }
@@ -80,12 +84,12 @@ impl Detector {
 }
 
 /// Reads one topic of diagnostics.
-struct Listener {
+struct DiagnosticsReader {
     reader: RawReader,
     codec: Codec,
 }
 
-impl Listener {
+impl DiagnosticsReader {
     fn new(participant: &Participant, topic: &str) -> Self {
         let ty = tidewire_types::registry().get("diagnostic_msgs/msg/DiagnosticArray").unwrap();
         let topic = RawTopic::new(topic, &ty.name, false);
@@ -94,6 +98,7 @@ impl Listener {
         Self { reader, codec: Codec::new(&ty).unwrap() }
     }
 
+    /// Waits for the next message and returns its first status.
     fn next(&self) -> Json {
         let sample = self.reader.recv_timeout(TIMEOUT).unwrap().expect("a diagnostic");
         self.codec.decode(&sample.payload).unwrap().to_json()["status"][0].take()
@@ -108,7 +113,8 @@ fn join(domain: u16, name: &str) -> Participant {
     Participant::builder().domain(domain).name(name).build().unwrap()
 }
 
-fn proxy(
+/// Creates a writer that publishes on behalf of a point at another site.
+fn proxy_writer(
     bridge: &Participant,
     topic: &RawTopic,
     ty: &TypeHandle,
@@ -121,34 +127,33 @@ fn proxy(
 
 /// Three seconds of `pump1`. If it is worn, that begins with the last second and does not end.
 fn pump(is_worn: bool) -> Vec<Vibration> {
-    vibration("pump1", 3, 21, |at| is_worn && at >= 2_000)
+    vibration("pump1", 3, 21, |row| is_worn && row >= 2_000)
 }
 
 fn motor_payloads(ty: &TypeHandle, vibrations: &[Vibration]) -> Vec<Vec<u8>> {
     let codec = Codec::new(ty).unwrap();
-    let encode = |it: &Vibration| {
-        let value = codec.value_from_json(&json!({ "x": it.x, "y": it.y, "z": it.z })).unwrap();
+    let encode = |axes: &Vibration| {
+        let value =
+            codec.value_from_json(&json!({ "x": axes.x, "y": axes.y, "z": axes.z })).unwrap();
         codec.encode(&value, Encoding::XCDR1).unwrap()
     };
     vibrations.iter().map(encode).collect()
 }
 
-/// Records healthy motors of two robots, and returns options with a model of them.
-fn motor_model(dir: &Path, ty: &TypeHandle) -> DetectOptions {
-    let recording = dir.join("normal");
-    let store = Store::open(&recording, StoreOptions::default()).unwrap();
+fn record_healthy_motors(recording: &Path, ty: &TypeHandle) {
+    let store = Store::open(recording, StoreOptions::default()).unwrap();
     let descriptor = Some(ty.as_ref().clone());
     let meta = TopicMeta { descriptor, ..TopicMeta::raw("rt/motor", &*ty.name) };
     let id = store.register_topic(&meta).unwrap();
     for (seed, point) in [(1, "robot1/base"), (2, "robot2/base")] {
         let payloads = motor_payloads(ty, &vibration("", 20, seed, |_| false));
-        for (at, payload) in payloads.into_iter().enumerate() {
-            let time = START + at as i64 * MS;
+        for (row, payload) in payloads.into_iter().enumerate() {
+            let time = time_of_row(row);
             let info = SampleInfo {
                 source_time: time,
                 reception_time: time,
                 writer: Default::default(),
-                sequence: at as u64 + 1,
+                sequence: row as u64 + 1,
                 key: Default::default(),
                 state: Default::default(),
                 point: point.into(),
@@ -157,16 +162,24 @@ fn motor_model(dir: &Path, ty: &TypeHandle) -> DetectOptions {
         }
     }
     store.close().unwrap();
-    let chosen = TrainOptions { topic: "/motor".into(), ..train_options(Kind::Autoencoder) };
-    let model = train(&recording, &tidewire_types::registry(), &chosen, &mut |_| {}).unwrap();
+}
+
+/// Records healthy motors of two robots, and returns options with a model of them.
+fn motor_model(dir: &Path, ty: &TypeHandle) -> DetectOptions {
+    let recording = dir.join("normal");
+    record_healthy_motors(&recording, ty);
+
+    let training = TrainOptions { topic: "/motor".into(), ..train_options(Kind::Autoencoder) };
+    let model = train(&recording, &tidewire_types::registry(), &training, &mut |_| {}).unwrap();
     assert_eq!(model.header().training.series, ["robot1/base", "robot2/base"]);
+
     let file = dir.join("motor.twm");
     model.save(&file).unwrap();
-    options(file)
+    detect_options(file)
 }
 
 /// Checks that the next status is that of a new anomaly, and returns it.
-fn assert_begins(listener: &Listener, point: &str) -> Json {
+fn expect_new_anomaly(listener: &DiagnosticsReader, point: &str) -> Json {
     let status = listener.next();
     assert!([WARN, ERROR].contains(&status["level"].as_u64().unwrap()), "{status}");
     assert_eq!(status["hardware_id"], point);
@@ -185,16 +198,17 @@ fn a_model_of_a_type_that_only_the_bridge_announces_tells_the_faulty_robot() {
     let bridge = join(domain, "bridge");
     let topic = RawTopic::new("rt/motor", &ty.name, false);
     let long_point = format!("robot2/{}base", "namespace/".repeat(7));
-    let _idle = proxy(&bridge, &topic, &ty, "robot1", "robot1/base");
-    let faulty = proxy(&bridge, &topic, &ty, "robot2", &long_point);
+    let _idle = proxy_writer(&bridge, &topic, &ty, "robot1", "robot1/base");
+    let faulty = proxy_writer(&bridge, &topic, &ty, "robot2", &long_point);
     let [local, robot1, robot2] =
         ["rt/diagnostics", "rt/robot1/diagnostics", "rt/robot2/diagnostics"]
-            .map(|topic| Listener::new(&bridge, topic));
+            .map(|topic| DiagnosticsReader::new(&bridge, topic));
     let anomalies = bridge.reader::<Anomaly>("anomaly", &Qos::event()).unwrap();
     let incidents = bridge.reader::<Incident>("incident", &Qos::event()).unwrap();
+
     detector.feed(&faulty, &motor_payloads(&ty, &pump(true)));
 
-    let status = assert_begins(&robot2, &long_point);
+    let status = expect_new_anomaly(&robot2, &long_point);
     let anomaly = anomalies.recv_timeout(TIMEOUT).unwrap().expect("an anomaly").data;
     let incident = incidents.recv_timeout(TIMEOUT).unwrap().expect("an incident").data;
     assert!(anomaly.point.starts_with("robot2/namespace/"), "{anomaly:?}");
@@ -209,26 +223,51 @@ fn a_model_of_a_type_that_only_the_bridge_announces_tells_the_faulty_robot() {
     assert!(local.is_empty() && robot1.is_empty());
 }
 
+/// Where a proxy writer says that its samples come from, and how their anomaly is reported.
+struct OriginCase {
+    site: &'static str,
+    writer_point: String,
+    diagnostics_topic: &'static str,
+    reported_point: &'static str,
+}
+
 #[test]
 fn a_point_from_a_key_gets_the_diagnostics_of_its_writers_site() {
     let dir = tempfile::tempdir().unwrap();
-    let model = trained(dir.path(), Kind::Autoencoder);
+    let model = train_and_save(dir.path(), Kind::Autoencoder);
     let topic = RawTopic::new("vibration", Vibration::TYPE_NAME, true);
     let worn: Vec<Vec<u8>> = pump(true).iter().map(payload).collect();
     let cases = [
-        ("robot2", any_point_at("robot2"), "rt/robot2/diagnostics", "robot2/pump1"),
-        ("robot2", "robot2/driver".to_owned(), "rt/robot2/diagnostics", "pump1"),
-        // A replay of the robot's samples concerns the office alone.
-        ("", any_point_at("robot2"), "rt/diagnostics", "robot2/pump1"),
+        OriginCase {
+            site: "robot2",
+            writer_point: any_point_at("robot2"),
+            diagnostics_topic: "rt/robot2/diagnostics",
+            reported_point: "robot2/pump1",
+        },
+        OriginCase {
+            site: "robot2",
+            writer_point: "robot2/driver".to_owned(),
+            diagnostics_topic: "rt/robot2/diagnostics",
+            reported_point: "pump1",
+        },
+        // A replay of the robot's samples has no site, so it is reported locally.
+        OriginCase {
+            site: "",
+            writer_point: any_point_at("robot2"),
+            diagnostics_topic: "rt/diagnostics",
+            reported_point: "robot2/pump1",
+        },
     ];
-    for (site, writer_point, diagnostics, point) in cases {
+    for OriginCase { site, writer_point, diagnostics_topic, reported_point } in cases {
         let domain = free_domain();
-        let detector = Detector::start(domain, options(model.clone()));
+        let detector = Detector::start(domain, detect_options(model.clone()));
         let bridge = join(domain, "bridge");
-        let writer = proxy(&bridge, &topic, &Vibration::descriptor(), site, &writer_point);
-        let listener = Listener::new(&bridge, diagnostics);
+        let writer = proxy_writer(&bridge, &topic, &Vibration::descriptor(), site, &writer_point);
+        let listener = DiagnosticsReader::new(&bridge, diagnostics_topic);
+
         detector.feed(&writer, &worn);
-        assert_begins(&listener, point);
+
+        expect_new_anomaly(&listener, reported_point);
         detector.stop();
     }
 }
@@ -236,24 +275,25 @@ fn a_point_from_a_key_gets_the_diagnostics_of_its_writers_site() {
 #[test]
 fn equal_keys_of_two_sites_are_two_series_in_a_recording() {
     let dir = tempfile::tempdir().unwrap();
-    let model = trained(dir.path(), Kind::Autoencoder);
+    let model = train_and_save(dir.path(), Kind::Autoencoder);
     let recording = dir.path().join("office");
     let store = Store::open(&recording, StoreOptions::default()).unwrap();
-    let id = topic::<Vibration>(&store, "vibration");
+    let id = register_topic::<Vibration>(&store, "vibration");
     for (point, is_worn) in [("robot1/pump1", false), ("robot2/pump1", true)] {
-        for (at, value) in pump(is_worn).iter().enumerate() {
-            store.append(id, &sample(value, point, START + at as i64 * MS, at as u64 + 1)).unwrap();
+        for (row, value) in pump(is_worn).iter().enumerate() {
+            store.append(id, &sample_of_row(value, point, row)).unwrap();
         }
     }
     store.close().unwrap();
 
     let mut points = Vec::new();
     let types = tidewire_types::registry();
-    scan(&recording, &types, &options(model), (None, None), &Arc::default(), |detection| {
+    scan(&recording, &types, &detect_options(model), ALL_TIME, &Arc::default(), |detection| {
         if detection.phase == Phase::Opened {
             points.push(detection.anomaly.point.clone());
         }
     })
     .unwrap();
+
     assert_eq!(points, ["robot2/pump1"]);
 }

@@ -1,5 +1,11 @@
 //! Anomalies become incidents, and verdicts change what is reported.
+//!
+//! An incident groups the anomalies of one point that are close in time. A verdict is an
+//! operator's judgement of it. The fixture is a tank whose flow and level are steady but for the
+//! faults that a test injects. The detector runs without a trained model.
 
+use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::common::*;
@@ -10,82 +16,143 @@ use tidewire_types::sensor::{Current, Temperature};
 
 const MINUTE: i64 = 60_000 * MS;
 
-/// A field, its first faulty row, the number of such rows, and their offset.
-type Fault = (usize, usize, usize, f64);
+/// The rows of one scan. They are a minute apart, so they cover about a day.
+const ROWS_PER_DAY: i64 = 1500;
 
-fn values(field: usize, faults: &[Fault]) -> Vec<f64> {
-    let mut noise = Noise::new(field as u64 + 7);
-    let value = |row: usize| {
-        let hits = |it: &&Fault| it.0 == field && (it.1..it.1 + it.2).contains(&row);
-        20.0 + 0.1 * noise.draw() + faults.iter().filter(hits).map(|it| it.3).sum::<f64>()
-    };
-    (0..1500).map(value).collect()
+// The indexes of the tank's fields.
+const FLOW: usize = 0;
+const LEVEL: usize = 1;
+
+/// An offset that is added to a field in some rows of a day.
+struct Fault {
+    field: usize,
+    rows: Range<i64>,
+    offset: f64,
 }
 
-/// Scans a file of the fields `flow` and `level` that begins on this day.
-fn scan(day: i64, faults: &[Fault], incidents: &mut Incidents) -> RowScan {
+/// The event that operators mark as normal in these tests.
+const FLUSH: Fault = Fault { field: FLOW, rows: 600..605, offset: 2.0 };
+
+/// Returns a day of one field. The noise is the same every day.
+fn values(field: usize, faults: &[Fault]) -> Vec<f64> {
+    let mut noise = Noise::new(field as u64 + 7);
+    let value = |row: i64| {
+        let active =
+            faults.iter().filter(|fault| fault.field == field && fault.rows.contains(&row));
+        20.0 + 0.1 * noise.draw() + active.map(|fault| fault.offset).sum::<f64>()
+    };
+    (0..ROWS_PER_DAY).map(value).collect()
+}
+
+/// Scans one day of the tank. `incidents` carries the history and verdicts from day to day.
+fn scan_tank(day: i64, faults: &[Fault], incidents: &mut Incidents) -> RowScan {
+    let points = ["tank".to_owned()];
+    let point_index = 0;
+    let fields = ["flow".to_owned(), "level".to_owned()];
     let rows: Vec<[f64; 2]> =
-        values(0, faults).into_iter().zip(values(1, faults)).map(Into::into).collect();
-    let rows = rows.iter().zip(day * 1500..).map(|(row, at)| (0, START + at * MINUTE, &row[..]));
-    let (points, fields) = (["tank".to_owned()], ["flow".to_owned(), "level".to_owned()]);
+        values(FLOW, faults).into_iter().zip(values(LEVEL, faults)).map(Into::into).collect();
+    let rows = rows
+        .iter()
+        .zip(day * ROWS_PER_DAY..)
+        .map(|(row, minute)| (point_index, START + minute * MINUTE, &row[..]));
     scan_rows(&points, &fields, rows, &DetectOptions::default(), incidents)
 }
 
-/// The incident that began at this row.
-fn at(incidents: &[Incident], row: i64) -> &Incident {
-    let found = incidents.iter().find(|it| ((it.start_ns - START) / MINUTE % 1500 - row).abs() < 3);
+/// Returns the incident that began within two rows of this row of its day.
+fn incident_at(incidents: &[Incident], row: i64) -> &Incident {
+    let found = incidents.iter().find(|incident| {
+        let first_row = (incident.start_ns - START) / MINUTE % ROWS_PER_DAY;
+        (first_row - row).abs() < 3
+    });
     found.unwrap_or_else(|| panic!("none at row {row}: {incidents:#?}"))
 }
 
 #[test]
 fn findings_close_in_time_are_one_incident_with_ranked_fields() {
-    let faults = [(0, 600, 2, 2.0), (1, 604, 12, 8.0), (0, 900, 5, -5.0), (1, 1200, 12, -20.0)];
-    let found = scan(0, &faults, &mut Incidents::default());
-    let both = at(&found.incidents, 600);
-    let names: Vec<&str> = both.fields.iter().map(|it| it.name.as_str()).collect();
-    assert_eq!((names, both.first().unwrap().name.as_str()), (vec!["level", "flow"], "flow"));
-    assert!((both.fields.iter().map(|it| it.share).sum::<f64>() - 1.0).abs() < 1e-9);
-    assert!(!both.ongoing && both.similar.is_none() && both.end_ns >= START + 604 * MINUTE);
-    assert!(found.findings.iter().filter(|it| it.incident == both.id).count() >= 2, "{found:#?}");
-    assert_eq!(at(&found.incidents, 1200).similar.as_ref().unwrap().id, both.id);
-    assert_eq!(scan(0, &faults, &mut Incidents::default()), found, "the ids are stable");
+    let faults = [
+        // The flow deviates first, and the level deviates most.
+        Fault { field: FLOW, rows: 600..602, offset: 2.0 },
+        Fault { field: LEVEL, rows: 604..616, offset: 8.0 },
+        // These are incidents of their own.
+        Fault { field: FLOW, rows: 900..905, offset: -5.0 },
+        Fault { field: LEVEL, rows: 1200..1212, offset: -20.0 },
+    ];
+
+    let found = scan_tank(0, &faults, &mut Incidents::default());
+
+    let both = incident_at(&found.incidents, 600);
+    let names: Vec<&str> = both.fields.iter().map(|field| field.name.as_str()).collect();
+    assert_eq!(names, ["level", "flow"]);
+    assert_eq!(both.first().unwrap().name, "flow");
+    assert!((both.fields.iter().map(|field| field.share).sum::<f64>() - 1.0).abs() < 1e-9);
+    assert!(!both.ongoing);
+    assert!(both.similar.is_none());
+    assert!(both.end_ns >= START + 604 * MINUTE);
+    assert!(
+        found.findings.iter().filter(|finding| finding.incident == both.id).count() >= 2,
+        "{found:#?}"
+    );
+
+    assert_eq!(incident_at(&found.incidents, 1200).similar.as_ref().unwrap().id, both.id);
+    assert_eq!(scan_tank(0, &faults, &mut Incidents::default()), found, "the ids are stable");
+}
+
+/// Scans a day with one fault and returns its incident. Checks that the findings are withheld
+/// exactly if the incident counts as normal.
+fn scan_fault(day: i64, fault: Fault, incidents: &mut Incidents) -> Incident {
+    let first_row = fault.rows.start;
+    let found = scan_tank(day, &[fault], incidents);
+    let incident = incident_at(&found.incidents, first_row);
+    let is_reported = found.findings.iter().any(|finding| finding.incident == incident.id);
+    assert_eq!(is_reported, incident.verdict != Verdict::Normal);
+    incident.clone()
 }
 
 #[test]
 fn an_incident_like_a_normal_one_is_withheld_and_a_stronger_or_other_one_is_not() {
     let mut incidents = Incidents::default();
-    let flush = at(&scan(0, &[(0, 600, 5, 2.0)], &mut incidents).incidents, 600).clone();
+    let flush = incident_at(&scan_tank(0, &[FLUSH], &mut incidents).incidents, 600).clone();
     incidents.review(Review::new(&flush, Verdict::Normal, "weekly flush"));
-    let mut verdict = |day, fault: Fault| {
-        let found = scan(day, &[fault], &mut incidents);
-        let incident = at(&found.incidents, 800);
-        let is_reported = found.findings.iter().any(|it| it.incident == incident.id);
-        assert_eq!(is_reported, incident.verdict != Verdict::Normal);
-        (incident.verdict, incident.similar.clone().map(|it| it.id))
-    };
-    assert_eq!(verdict(1, (0, 800, 6, 2.1)), (Verdict::Normal, Some(flush.id.clone())));
-    assert_eq!(verdict(2, (0, 800, 5, 6.0)).0, Verdict::Unreviewed, "stronger");
-    assert_eq!(verdict(3, (0, 800, 5, -2.0)).0, Verdict::Unreviewed, "the other way");
-    assert_eq!(verdict(4, (1, 800, 5, 2.0)).0, Verdict::Unreviewed, "another field");
+
+    let alike = scan_fault(1, Fault { field: FLOW, rows: 800..806, offset: 2.1 }, &mut incidents);
+    assert_eq!(alike.verdict, Verdict::Normal);
+    assert_eq!(alike.similar.unwrap().id, flush.id);
+
+    let unlike = [
+        ("stronger", Fault { field: FLOW, rows: 800..805, offset: 6.0 }),
+        ("the other way", Fault { field: FLOW, rows: 800..805, offset: -2.0 }),
+        ("another field", Fault { field: LEVEL, rows: 800..805, offset: 2.0 }),
+    ];
+    for (day, (difference, fault)) in (2..).zip(unlike) {
+        let incident = scan_fault(day, fault, &mut incidents);
+        assert_eq!(incident.verdict, Verdict::Unreviewed, "{difference}");
+    }
     assert_eq!(incidents.withheld(), 1);
 
+    // A later verdict replaces the first. Its empty note leaves the old note in place.
     incidents.review(Review::new(incidents.find(&flush.id).unwrap(), Verdict::Acknowledged, ""));
-    let again = scan(5, &[(0, 800, 5, 2.0)], &mut incidents);
-    assert_eq!(at(&again.incidents, 800).verdict, Verdict::Unreviewed);
+    let again = scan_tank(5, &[Fault { rows: 800..805, ..FLUSH }], &mut incidents);
+    assert_eq!(incident_at(&again.incidents, 800).verdict, Verdict::Unreviewed);
     assert_eq!(incidents.find(&flush.id).unwrap().note, "weekly flush");
 }
 
-#[test]
-fn an_incident_spans_the_topics_of_one_collection_point() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
-    let (current, heat) =
-        (topic::<Current>(&store, "current"), topic::<Temperature>(&store, "heat"));
-    let faults = [(0, 600, 5, 5.0), (1, 607, 5, 5.0)];
+/// Records two pumps. In each, the current jumps at row 600 and the temperature soon after.
+fn record_overloaded_pumps(dir: &Path) {
+    const AMPERES: usize = 0;
+    const CELSIUS: usize = 1;
+    let faults = [
+        Fault { field: AMPERES, rows: 600..605, offset: 5.0 },
+        Fault { field: CELSIUS, rows: 607..612, offset: 5.0 },
+    ];
+
+    let store = Store::open(dir, StoreOptions::default()).unwrap();
+    let current = register_topic::<Current>(&store, "current");
+    let heat = register_topic::<Temperature>(&store, "heat");
     for point in ["pump1", "pump2"] {
-        let rows = values(0, &faults).into_iter().zip(values(1, &faults));
-        for ((amperes, celsius), at) in rows.zip(0..) {
-            let (time, sequence) = (START + at * MINUTE, at as u64 + 1);
+        let rows = values(AMPERES, &faults).into_iter().zip(values(CELSIUS, &faults));
+        for ((amperes, celsius), row) in rows.zip(0..) {
+            let time = START + row * MINUTE;
+            let sequence = row as u64 + 1;
             let value = Current { point: point.into(), amperes: amperes as _ };
             store.append(current, &sample(&value, point, time, sequence)).unwrap();
             let value = Temperature { point: point.into(), celsius };
@@ -93,9 +160,17 @@ fn an_incident_spans_the_topics_of_one_collection_point() {
         }
     }
     store.close().unwrap();
+}
+
+#[test]
+fn an_incident_spans_the_topics_of_one_collection_point() {
+    let dir = tempfile::tempdir().unwrap();
+    record_overloaded_pumps(dir.path());
     let options = DetectOptions { topics: vec!["*".into()], ..DetectOptions::default() };
-    let (types, mut incidents, mut ids) =
-        (tidewire_types::registry(), Incidents::default(), Vec::new());
+    let types = tidewire_types::registry();
+
+    let mut incidents = Incidents::default();
+    let mut ids = Vec::new();
     let collect = |notice| {
         if let Notice::Anomaly { incident, .. } = notice {
             ids.push(incident);
@@ -105,21 +180,22 @@ fn an_incident_spans_the_topics_of_one_collection_point() {
         dir.path(),
         &types,
         &options,
-        (None, None),
+        ALL_TIME,
         &Arc::default(),
         &mut incidents,
         collect,
     )
     .unwrap();
+
     for point in ["pump1", "pump2"] {
-        let own: Vec<Incident> =
-            incidents.history().filter(|it| it.point == point).cloned().collect();
-        let incident = at(&own, 600);
-        assert_eq!(
-            (incident.fields.len(), incident.first().unwrap().topic.as_str()),
-            (2, "current")
-        );
-        assert!(!incident.ongoing && ids.iter().filter(|id| **id == incident.id).count() >= 4);
+        let of_point: Vec<Incident> =
+            incidents.history().filter(|incident| incident.point == point).cloned().collect();
+        let incident = incident_at(&of_point, 600);
+        assert_eq!(incident.fields.len(), 2);
+        assert_eq!(incident.first().unwrap().topic, "current");
+        assert!(!incident.ongoing);
+        // An anomaly opens and closes on each of the two topics.
+        assert!(ids.iter().filter(|id| **id == incident.id).count() >= 4);
     }
 }
 
@@ -129,15 +205,21 @@ fn verdicts_survive_damage_to_the_rest_of_the_state() {
     assert!(matches!(StateDir::open(dir.path()), Err(StateError::Missing { .. })));
     let state = StateDir::lock(dir.path()).unwrap();
     assert!(matches!(StateDir::lock(dir.path()), Err(StateError::InUse { .. })));
-    let found = scan(0, &[(0, 600, 5, 2.0)], &mut Incidents::default());
-    let flush = at(&found.incidents, 600);
 
+    let found = scan_tank(0, &[FLUSH], &mut Incidents::default());
+    let flush = incident_at(&found.incidents, 600);
+
+    // Both files are truncated before the operator adds a verdict.
     std::fs::write(dir.path().join("incidents.json"), "[{").unwrap();
     std::fs::write(dir.path().join("reviews.jsonl"), "{\"id\":\"cut sho").unwrap();
     let operator = StateDir::open(dir.path()).unwrap();
     operator.add_review(&Review::new(flush, Verdict::Normal, "flush")).unwrap();
+
     let mut incidents = state.incidents().unwrap();
-    assert_eq!(incidents.all().map(|it| it.note.as_str()).collect::<Vec<_>>(), ["flush"]);
-    let next = scan(1, &[(0, 700, 5, 2.0)], &mut incidents);
-    assert_eq!(at(&next.incidents, 700).verdict, Verdict::Normal);
+    assert_eq!(
+        incidents.all().map(|incident| incident.note.as_str()).collect::<Vec<_>>(),
+        ["flush"]
+    );
+    let next = scan_tank(1, &[Fault { rows: 700..705, ..FLUSH }], &mut incidents);
+    assert_eq!(incident_at(&next.incidents, 700).verdict, Verdict::Normal);
 }

@@ -1,4 +1,4 @@
-//! The node on a real bus: samples go in, an anomaly comes out on its topic.
+//! Tests a detector on a real bus: a simulated pump's samples go in, and an anomaly comes out.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,8 +15,10 @@ use tidewire_qos::Qos;
 use tidewire_types::event::Anomaly;
 use tidewire_types::sensor::Vibration;
 
-/// Runs a detector with the model in `file`, and publishes a worn pump on `topic`, each vibration as the samples that `convert`
-/// makes. Checks where and when the first anomaly begins, and returns it with the detector's statistics.
+/// Runs a detector with the model in `file`, and publishes a pump that wears out on `topic`.
+/// `convert` turns each row of vibration into the samples to publish.
+///
+/// Checks where and when the first anomaly begins, and returns it with the detector's statistics.
 pub fn detect_live<T: TypeSupport>(
     file: PathBuf,
     transports: Transports,
@@ -33,28 +35,32 @@ pub fn detect_live<T: TypeSupport>(
 
     let stop = Arc::new(AtomicBool::new(false));
     let stats = Arc::new(DetectStats::default());
-    let node = std::thread::spawn({
-        let (stop, stats, participant) = (stop.clone(), stats.clone(), join("detector"));
-        move || run(&participant, &tidewire_types::registry(), &options(file), &stop, &stats)
+    let detector = std::thread::spawn({
+        let stop = stop.clone();
+        let stats = stats.clone();
+        let participant = join("detector");
+        move || run(&participant, &tidewire_types::registry(), &detect_options(file), &stop, &stats)
     });
     writer.wait_for_readers(1, Duration::from_secs(20)).unwrap();
 
-    // Three seconds of it, the last one worn, somewhat faster than real time.
-    for (i, v) in vibration("pump1", 3, 21, |i| i >= 2_000).iter().enumerate() {
-        for sample in convert(v) {
-            writer.write_at(&sample, START + i as i64 * MS).unwrap();
+    // The pump is worn in the last of three seconds, which are sent faster than real time.
+    for (row, value) in vibration("pump1", 3, 21, |row| row >= 2_000).iter().enumerate() {
+        for sample in convert(value) {
+            writer.write_at(&sample, time_of_row(row)).unwrap();
         }
-        if i % 50 == 0 {
+        if row % 50 == 0 {
             std::thread::sleep(Duration::from_millis(10));
         }
     }
+
     let deadline = Instant::now() + Duration::from_secs(20);
     let mut anomalies = Vec::new();
     while anomalies.is_empty() && Instant::now() < deadline {
         anomalies.extend(reader.recv_timeout(Duration::from_millis(200)).unwrap());
     }
     stop.store(true, Ordering::Relaxed);
-    node.join().unwrap().unwrap();
+    detector.join().unwrap().unwrap();
+
     let first = anomalies.into_iter().next().expect("an anomaly within 20 s").data;
     assert_eq!((first.point.as_str(), first.topic.as_str()), ("pump1", topic));
     assert!((first.start_ns - START) / MS >= 1_950, "{first:?}");
@@ -64,9 +70,11 @@ pub fn detect_live<T: TypeSupport>(
 #[test]
 fn a_worn_pump_on_the_bus_becomes_an_anomaly_on_the_bus() {
     let dir = tempfile::tempdir().unwrap();
-    let file = trained(dir.path(), Kind::Autoencoder);
+    let file = train_and_save(dir.path(), Kind::Autoencoder);
     let transports = Transports { dds: true, shm: true };
-    let (first, stats) = detect_live(file, transports, "vibration", |v| vec![v.clone()]);
+
+    let (first, stats) = detect_live(file, transports, "vibration", |value| vec![value.clone()]);
+
     assert_eq!(first.model, "vibration-autoencoder/autoencoder");
     let counts = stats.snapshot();
     assert!(counts.opened >= 1 && counts.samples > 2_000, "{counts:?}");

@@ -1,104 +1,152 @@
-//! Forecasts compared with the actual values.
+//! Tests of `Forecaster` on simulated series, whose actual values show how good its forecasts are.
+//!
+//! The band around a forecast should hold nine of ten actual values. The yardstick for the error
+//! is the naive forecast, which repeats the last value.
 
 use tidewire_forecast::{ForecastOptions, Forecaster, Method};
 
 use crate::noise;
 
-/// The mean error relative to the naive forecast, the interval's coverage, and the final method.
-fn judge(mut next: impl FnMut(usize) -> f64) -> (f64, f64, Method) {
+fn random_walk(mut level: f64) -> impl FnMut(usize) -> f64 {
+    let mut noise = noise();
+    move |_| {
+        level += noise();
+        level
+    }
+}
+
+/// A series that returns to zero: each value keeps the share `persistence` of the one before.
+fn mean_reverting(persistence: f64) -> impl FnMut(usize) -> f64 {
+    let mut noise = noise();
+    let mut level = 0.0;
+    move |_| {
+        level = persistence * level + noise();
+        level
+    }
+}
+
+fn noisy_sawtooth() -> impl FnMut(usize) -> f64 {
+    let mut noise = noise();
+    move |row| (row % 48) as f64 / 4.0 + noise()
+}
+
+#[derive(Debug)]
+struct Backtest {
+    /// The error as a multiple of the naive forecast's error.
+    relative_error: f64,
+    /// The share of actual values within the band.
+    coverage: f64,
+    final_method: Method,
+}
+
+/// Forecasts from every seventh row after a warm-up, and compares with the rows that follow.
+fn backtest(series: impl FnMut(usize) -> f64) -> Backtest {
     let steps = 12;
     let mut forecaster = Forecaster::new(ForecastOptions { steps, ..ForecastOptions::default() });
-    let values: Vec<f64> = (0..6000).map(&mut next).collect();
-    let (mut own, mut last, mut inside, mut all) = (0.0, 0.0, 0, 0);
-    for (at, value) in values.iter().enumerate() {
+    let values: Vec<f64> = (0..6000).map(series).collect();
+
+    let mut total_error = 0.0;
+    let mut naive_error = 0.0;
+    let mut inside = 0;
+    let mut compared = 0;
+    for (row, value) in values.iter().enumerate() {
         forecaster.push(*value);
-        if at < 1000 || !at.is_multiple_of(7) || at + steps >= values.len() {
+        if row < 1000 || !row.is_multiple_of(7) || row + steps >= values.len() {
             continue;
         }
+
         let forecast = forecaster.forecast();
         let farthest = (forecast.values[steps - 1], Some(forecast.widths[steps - 1]));
         assert_eq!(forecaster.farthest(), farthest);
-        for (step, truth) in values[at + 1..=at + steps].iter().enumerate() {
-            if truth.is_nan() || value.is_nan() {
+        for (step, actual) in values[row + 1..=row + steps].iter().enumerate() {
+            if actual.is_nan() || value.is_nan() {
                 continue;
             }
-            let error = (forecast.values[step] - truth).abs();
-            (own, last) = (own + error, last + (value - truth).abs());
+            let error = (forecast.values[step] - actual).abs();
+            total_error += error;
+            naive_error += (value - actual).abs();
             inside += u32::from(error <= forecast.widths[step]);
-            all += 1;
+            compared += 1;
         }
     }
-    (own / last, f64::from(inside) / f64::from(all), forecaster.forecast().method)
+
+    Backtest {
+        relative_error: total_error / naive_error,
+        coverage: f64::from(inside) / f64::from(compared),
+        final_method: forecaster.forecast().method,
+    }
 }
 
 #[test]
 fn nine_of_ten_values_lie_in_the_band() {
-    let (mut one, mut other, mut third) = (noise(), noise(), noise());
-    let (mut calm, mut walk) = (0.0, 0.0);
-    let (error, inside, method) = judge(|_| {
-        calm = 0.8 * calm + one();
-        calm
-    });
-    assert!(
-        error < 0.85 && (0.87..0.93).contains(&inside) && method == Method::Ridge,
-        "{error} {inside}"
-    );
-    let (error, inside, _) = judge(|at| (at % 48) as f64 / 4.0 + other());
-    assert!(error < 0.3 && (0.87..0.93).contains(&inside), "{error} {inside}");
+    let reverting = backtest(mean_reverting(0.8));
+    assert!(reverting.relative_error < 0.85, "{reverting:?}");
+    assert!((0.87..0.93).contains(&reverting.coverage), "{reverting:?}");
+    assert_eq!(reverting.final_method, Method::Ridge);
+
+    let seasonal = backtest(noisy_sawtooth());
+    assert!(seasonal.relative_error < 0.3, "{seasonal:?}");
+    assert!((0.87..0.93).contains(&seasonal.coverage), "{seasonal:?}");
+
     // A random walk cannot be forecast.
-    let (error, inside, _) = judge(|_| {
-        walk += third();
-        walk
-    });
-    assert!((0.95..1.05).contains(&error) && (0.85..0.95).contains(&inside), "{error} {inside}");
+    let walk = backtest(random_walk(0.0));
+    assert!((0.95..1.05).contains(&walk.relative_error), "{walk:?}");
+    assert!((0.85..0.95).contains(&walk.coverage), "{walk:?}");
 }
 
 #[test]
 fn gaps_here_and_there_change_little() {
-    let mut one = noise();
-    let (error, inside, method) =
-        judge(|at| if at % 20 == 7 { f64::NAN } else { (at % 48) as f64 / 4.0 + one() });
-    assert!(error < 0.35 && inside > 0.8 && method != Method::Last, "{error} {inside} {method}");
+    let mut sawtooth = noisy_sawtooth();
+
+    let result = backtest(|row| if row % 20 == 7 { f64::NAN } else { sawtooth(row) });
+
+    assert!(result.relative_error < 0.35, "{result:?}");
+    assert!(result.coverage > 0.8, "{result:?}");
+    assert_ne!(result.final_method, Method::Last);
 }
 
 #[test]
 fn few_and_missing_values_are_no_trouble() {
     let mut forecaster = Forecaster::new(ForecastOptions::default());
     assert_eq!(forecaster.forecast().values, [0.0; 24]);
+
+    // A single value is repeated, without a band or a comparison with the naive forecast.
     forecaster.push(5.0);
     forecaster.push(f64::NAN);
     let next = forecaster.forecast();
-    assert_eq!((next.values, next.widths.len(), next.beside_last), (vec![5.0; 24], 0, None));
+    assert_eq!(next.values, [5.0; 24]);
+    assert_eq!(next.widths.len(), 0);
+    assert_eq!(next.beside_last, None);
+
     let mut far = Forecaster::new(ForecastOptions { steps: 1000, ..ForecastOptions::default() });
-    (0..6000).for_each(|at| far.push(f64::from(at % 100)));
+    (0..6000).for_each(|row| far.push(f64::from(row % 100)));
     assert_eq!(far.forecast().values.len(), 1000);
-    // Monthly values of some years.
+
+    // Five years of monthly values are enough to find the season.
     (0..60).for_each(|month| forecaster.push(f64::from(month % 12)));
     assert!((forecaster.forecast().values[3] - 3.0).abs() < 1.0, "{:?}", forecaster.forecast());
 }
 
+fn forecaster_after(series: impl FnMut(usize) -> f64) -> Forecaster {
+    let mut forecaster =
+        Forecaster::new(ForecastOptions { steps: 6, ..ForecastOptions::default() });
+    for value in (0..20_000).map(series) {
+        forecaster.push(value);
+    }
+    forecaster
+}
+
+/// `earned` tells what trading on the forecasts would have gained, and how much chance explains.
 #[test]
 fn a_random_walk_yields_no_profit() {
-    let (mut one, mut other) = (noise(), noise());
-    let earned = |next: &mut dyn FnMut() -> f64| {
-        let mut forecaster =
-            Forecaster::new(ForecastOptions { steps: 6, ..ForecastOptions::default() });
-        (0..20_000).for_each(|_| forecaster.push(next()));
-        forecaster.earned(0.5)
-    };
-    let (mut walk, mut calm) = (100.0, 0.0);
-    let nothing = earned(&mut || {
-        walk += one();
-        walk
-    });
-    assert!(nothing.sum <= 2.0 * nothing.chance, "{nothing:?}");
+    let cost = 0.5;
+
+    let walk = forecaster_after(random_walk(100.0)).earned(cost);
+    assert!(walk.sum <= 2.0 * walk.chance, "{walk:?}");
+
     // A mean-reverting series can be forecast.
-    let much = earned(&mut || {
-        calm = 0.7 * calm + other();
-        calm
-    });
-    assert!(
-        much.sum > 4.0 * much.chance && 2 * much.paid > much.trades && much.forecasts > 500,
-        "{much:?}"
-    );
+    let reverting = forecaster_after(mean_reverting(0.7)).earned(cost);
+    assert!(reverting.sum > 4.0 * reverting.chance, "{reverting:?}");
+    assert!(2 * reverting.paid > reverting.trades, "{reverting:?}");
+    assert!(reverting.forecasts > 500, "{reverting:?}");
 }

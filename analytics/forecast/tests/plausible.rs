@@ -1,13 +1,19 @@
 //! Forecasts claim nothing that the history speaks against.
+//!
+//! Each test simulates a series that invites a mistake: a negative level, a cycle that is only
+//! chance, or a pulse that grows.
 
 use tidewire_forecast::{ForecastOptions, Grid, GridForecast, GridForecaster, Zone};
 
 use crate::noise;
 
 const MINUTE: i64 = 60_000_000_000;
+const STEPS: usize = 40;
+const LAST_STEP: usize = STEPS - 1;
 
+/// Forecasts from values that are a minute apart.
 fn forecast(values: &[f64]) -> GridForecast {
-    let options = ForecastOptions { steps: 40, ..ForecastOptions::default() };
+    let options = ForecastOptions { steps: STEPS, ..ForecastOptions::default() };
     let mut forecaster = GridForecaster::new(options, Grid::fit(&[0, MINUTE]), Zone::default());
     for (value, row) in values.iter().zip(0..) {
         forecaster.push(row * MINUTE, *value);
@@ -19,17 +25,21 @@ fn forecast(values: &[f64]) -> GridForecast {
 fn a_tank_runs_empty_and_an_account_is_overdrawn() {
     let mut noise = noise();
     let mut falling: Vec<f64> = (0..600).map(|row| f64::from(605 - row) + noise()).collect();
+
+    // A series that has never been negative stops at zero.
     let tank = forecast(&falling).prediction;
-    assert_eq!((tank.values[39], tank.low[39]), (0.0, 0.0));
+    assert_eq!((tank.values[LAST_STEP], tank.low[LAST_STEP]), (0.0, 0.0));
+
+    // A series that has just passed zero keeps falling.
     falling.iter_mut().for_each(|value| *value -= 10.0);
-    assert!(forecast(&falling).prediction.values[39] < -20.0);
+    assert!(forecast(&falling).prediction.values[LAST_STEP] < -20.0);
 }
 
 #[test]
 fn random_walks_have_no_cycle() {
     let mut noise = noise();
     let mut cycles = 0;
-    let mut own_error = 0.0;
+    let mut forecast_error = 0.0;
     let mut naive_error = 0.0;
     for _ in 0..200 {
         let mut level = 50.0;
@@ -38,26 +48,31 @@ fn random_walks_have_no_cycle() {
             level + 0.5 * noise()
         });
         let walk: Vec<f64> = walk.collect();
-        let made = forecast(&walk[..100]);
-        cycles += usize::from(["cycle", "last season"].contains(&made.method.as_str()));
-        for (value, actual) in made.prediction.values.iter().zip(&walk[100..]) {
-            own_error += (value - actual).abs();
-            naive_error += (walk[99] - actual).abs();
+
+        let (history, future) = walk.split_at(100);
+        let next = forecast(history);
+        cycles += usize::from(["cycle", "last season"].contains(&next.method.as_str()));
+        for (value, actual) in next.prediction.values.iter().zip(future) {
+            forecast_error += (value - actual).abs();
+            // The naive forecast repeats the last value.
+            naive_error += (history[99] - actual).abs();
         }
     }
+
     assert!(cycles <= 6, "{cycles}");
-    assert!(own_error < 1.05 * naive_error, "{}", own_error / naive_error);
+    assert!(forecast_error < 1.05 * naive_error, "{}", forecast_error / naive_error);
 }
 
 #[test]
 fn a_pulse_shortly_before_the_end_is_not_amplified() {
     for pulse_start in (170..195).step_by(3) {
-        let mut noise = crate::noise();
+        let mut noise = noise();
         let mut forecaster = tidewire_forecast::Forecaster::new(ForecastOptions::default());
         for row in 0..200 {
             let pulse = if (pulse_start..pulse_start + 5).contains(&row) { 20.0 } else { 0.0 };
             forecaster.push(20.0 + 0.2 * noise() + pulse);
         }
+
         let values = forecaster.forecast().values;
         let is_plausible = |value: &f64| (15.0..30.0).contains(value);
         assert!(values.iter().all(is_plausible), "from row {pulse_start}: {values:?}");

@@ -1,4 +1,8 @@
-//! The model of relations on a simulated fan, whose power is a curve of its speed.
+//! Tests of the model of relations, which predicts each field of a machine from its other fields.
+//!
+//! A test fits the model to a simulated history, injects a fault into later rows, and checks which
+//! rows raise an alarm. A row is a pair of a time and the fields' values. The usual machine is a
+//! fan with a row each minute, whose power is the cube of its speed.
 
 use std::ops::Range;
 
@@ -9,46 +13,59 @@ use tidewire_models::relations::{Fleet, Relations, TimedRow, Trial};
 use tidewire_novelty::Kind;
 
 const MINUTE: i64 = 60_000_000_000;
+
+/// The detector's sensitivity, as the rate of false alarms that is tolerated.
+pub const ALARMS_PER_DAY: f64 = 0.3;
+
+// The indexes of a fan's fields.
+const SPEED: usize = 0;
 const POWER: usize = 1;
 const METER: usize = 2;
 
-/// The speed, the power, a meter of revolutions that wraps around, and a temperature that rises for ever. `top` is the highest speed.
-fn fan(rows: Range<i64>, top: f64) -> Vec<TimedRow> {
+/// Simulates the speed, the power, a meter of revolutions that wraps around, and a temperature
+/// that rises for ever. The number of the first row is the seed.
+fn fan(rows: Range<i64>, top_speed: f64) -> Vec<TimedRow> {
     let mut random = StdRng::seed_from_u64(rows.start as u64);
     let mut meter = 0.0;
-    let all = rows.map(|row| {
-        let speed: f64 = random.random_range(1.0..top);
+    let rows = rows.map(|row| {
+        let speed: f64 = random.random_range(1.0..top_speed);
         let power = speed.powi(3) + random.random_range(-4.0..4.0);
         meter = (meter + speed + random.random_range(0.0..0.1)) % 2000.0;
         let celsius = 40.0 + row as f64 / 2000.0 + random.random_range(-0.05..0.05);
         (row * MINUTE, vec![speed, power, meter, celsius])
     });
-    all.collect()
+    rows.collect()
 }
 
-pub fn one(name: &str, rows: Vec<TimedRow>) -> Fleet {
+pub fn fleet_of_one(name: &str, rows: Vec<TimedRow>) -> Fleet {
     Fleet::from([(name.to_owned(), rows)])
 }
 
+/// Fits a model, which adapts the model `base` if there is one.
 pub fn fit(fleet: &Fleet, base: Option<&Relations>) -> Relations {
     let options = FitOptions { epochs: 5, ..FitOptions::default() };
     Relations::fit(fleet, base, &options, &mut |_| {}).unwrap()
 }
 
 /// The indexes of the rows in which the model alone has a field in alarm.
-pub fn alarms(model: &Relations, series: &str, rows: &[TimedRow], per_day: f64) -> Vec<usize> {
+pub fn alarm_rows(model: &Relations, series: &str, rows: &[TimedRow], per_day: f64) -> Vec<usize> {
     let (_, mut residuals) = model.start(series, rows[0].0, per_day);
     let deviations = residuals.push_all(model, rows).unwrap();
-    (0..rows.len()).filter(|row| deviations[*row].iter().any(|it| it.score >= 1.0)).collect()
+    (0..rows.len()).filter(|row| deviations[*row].iter().any(|field| field.score >= 1.0)).collect()
 }
 
 fn add_power(rows: &mut [TimedRow], watts: f64) {
     rows.iter_mut().for_each(|(_, row)| row[POWER] += watts);
 }
 
+/// Stands in for noise: an irregular whole number below `modulus`.
+fn jitter(row: i64, modulus: i64) -> f64 {
+    (row * row % modulus) as f64
+}
+
 #[test]
 fn a_fault_smaller_than_the_bend_of_the_curve_is_found_among_gaps_and_resets() {
-    let model = fit(&one("fan", fan(0..3000, 10.0)), None);
+    let model = fit(&fleet_of_one("fan", fan(0..3000, 10.0)), None);
     assert!(model.is_counter(METER) && model.explained(POWER) > Some(0.99));
 
     let mut later = fan(20_000..21_500, 10.0);
@@ -56,75 +73,92 @@ fn a_fault_smaller_than_the_bend_of_the_curve_is_found_among_gaps_and_resets() {
     later[500].1[POWER] = f64::NAN;
     // A straight line would be off by 110 on average.
     add_power(&mut later[1000..1100], 60.0);
-    let found = alarms(&model, "fan", &later, 0.3);
+
+    let found = alarm_rows(&model, "fan", &later, ALARMS_PER_DAY);
     assert!(found.len() > 80 && found.iter().all(|row| (1000..1110).contains(row)), "{found:?}");
-    assert!(alarms(&model, "fan", &later, 1e-6).len() < found.len());
+    assert!(alarm_rows(&model, "fan", &later, 1e-6).len() < found.len());
 }
 
 #[test]
 fn a_base_model_knows_the_speeds_that_a_short_history_lacks() {
-    let fleet = fit(&one("old", fan(0..3000, 10.0)), None);
+    let fleet = fit(&fleet_of_one("old", fan(0..3000, 10.0)), None);
     let mut short = fan(5000..5300, 6.0);
     let mut later = fan(5300..6000, 10.0);
     // The new fan takes more power at every speed.
     add_power(&mut short, 50.0);
     add_power(&mut later, 50.0);
+    // Its fault begins at row 600.
     add_power(&mut later[600..], 150.0);
-    let short = one("new", short);
+    let short = fleet_of_one("new", short);
 
     for model in [&fit(&short, Some(&fleet)), &fleet] {
-        let found = alarms(model, "new", &later, 0.3);
+        let found = alarm_rows(model, "new", &later, ALARMS_PER_DAY);
         assert!(found.len() > 80 && found[0] >= 600, "{found:?}");
     }
-    assert!(alarms(&fit(&short, None), "new", &later, 0.3)[0] < 50);
+
+    // Without the base model, the higher speeds raise false alarms at once.
+    assert!(alarm_rows(&fit(&short, None), "new", &later, ALARMS_PER_DAY)[0] < 50);
 }
 
 #[test]
 fn a_deviation_that_lasts_is_accepted_and_hides_no_later_one() {
-    let model = fit(&one("fan", fan(0..800, 2.0)), None);
+    let model = fit(&fleet_of_one("fan", fan(0..800, 2.0)), None);
     let mut later = fan(800..3800, 2.0);
     add_power(&mut later, 15.0);
     add_power(&mut later[2800..], 40.0);
-    let found = alarms(&model, "fan", &later, 0.3);
-    assert_eq!([1000, 2500, 2900].map(|row| found.contains(&row)), [true, false, true]);
+
+    let found = alarm_rows(&model, "fan", &later, ALARMS_PER_DAY);
+
+    assert!(found.contains(&1000), "the first deviation is reported");
+    assert!(!found.contains(&2500), "it has been accepted");
+    assert!(found.contains(&2900), "the second deviation is reported");
 }
 
+/// A trial trains on the earlier rows, and counts the rows in alarm among the last fifth.
 #[test]
 fn a_trial_counts_what_is_new_in_the_last_rows() {
-    let trial =
-        |rows| Trial::run(&one("fan", rows), None, &FitOptions::default(), &mut |_| {}).unwrap();
+    let trial = |rows| {
+        Trial::run(&fleet_of_one("fan", rows), None, &FitOptions::default(), &mut |_| {}).unwrap()
+    };
     let mut rows = fan(0..1000, 10.0);
-    assert_eq!(trial(rows.clone()).map(|it| (it.rows, it.trained.rows)), Some((200, 0)));
+    assert_eq!(trial(rows.clone()).map(|trial| (trial.rows, trial.trained.rows)), Some((200, 0)));
+
     add_power(&mut rows[900..950], 2000.0);
     assert!(trial(rows).unwrap().trained.rows >= 50);
+
+    // This history is too short for a trial.
     assert_eq!(trial(fan(0..36, 10.0)), None);
 }
 
 #[test]
 fn stops_in_the_history_are_not_learned() {
     let mut history = fan(0..3000, 10.0);
-    assert_eq!(fit(&one("fan", history.clone()), None).outages(), None);
+    assert_eq!(fit(&fleet_of_one("fan", history.clone()), None).outages(), None);
+
     for stop in [500..540, 1700..1750] {
         add_power(&mut history[stop], -400.0);
     }
-    let model = fit(&one("fan", history), None);
+    let model = fit(&fleet_of_one("fan", history), None);
     let outages = model.outages().unwrap();
     assert_eq!((outages.periods, outages.field), (2, POWER));
 
     let mut later = fan(3000..3500, 10.0);
     add_power(&mut later[300..350], -200.0);
-    let found = alarms(&model, "fan", &later, 0.3);
+
+    let found = alarm_rows(&model, "fan", &later, ALARMS_PER_DAY);
     assert!(found.len() >= 45 && found[0] >= 300, "{found:?}");
 }
 
 #[test]
 fn a_finding_ends_with_its_fault() {
-    let model = fit(&one("fan", fan(0..1500, 3.0)), None);
+    let model = fit(&fleet_of_one("fan", fan(0..1500, 3.0)), None);
     let mut later = fan(1500..2200, 3.0);
     for (_, row) in &mut later[300..380] {
-        row[0] += 5.0;
+        row[SPEED] += 5.0;
     }
-    let found = model.scan("fan", &later, 0.3).unwrap();
+
+    let found = model.scan("fan", &later, ALARMS_PER_DAY).unwrap();
+
     let states = found.iter().filter(|finding| finding.kind == Kind::State);
     let last_row = states.map(|finding| finding.end / MINUTE - 1500).max();
     assert!(matches!(last_row, Some(379..=381)), "{found:?}");
@@ -137,10 +171,11 @@ fn the_rests_of_the_history_are_no_stuck_sensor_long_after_it() {
         rows
     };
     let stuck_findings = |history| {
-        let model = fit(&one("fan", history), None);
-        let found = model.scan("fan", &with_rest(fan(9000..9500, 2.0)), 0.3).unwrap();
+        let model = fit(&fleet_of_one("fan", history), None);
+        let found = model.scan("fan", &with_rest(fan(9000..9500, 2.0)), ALARMS_PER_DAY).unwrap();
         found.iter().filter(|finding| finding.kind == Kind::Stuck).count()
     };
+
     assert_eq!(stuck_findings(fan(0..800, 2.0)), 1);
     assert_eq!(stuck_findings(with_rest(fan(0..800, 2.0))), 0);
 }
@@ -154,10 +189,12 @@ fn spikes_that_recur_in_fast_rows_are_no_alarms() {
         rows.iter_mut().step_by(300).for_each(|(_, row)| row[POWER] += 100.0);
         rows
     };
-    let model = fit(&one("fan", with_surges(0..3000)), None);
+    let model = fit(&fleet_of_one("fan", with_surges(0..3000)), None);
     let mut later = with_surges(3000..5000);
     add_power(&mut later[1900..1950], 100.0);
-    let found = alarms(&model, "fan", &later, 0.3);
+
+    let found = alarm_rows(&model, "fan", &later, ALARMS_PER_DAY);
+
     assert!(found.len() >= 20 && found[0] >= 1900, "{found:?}");
 }
 
@@ -165,108 +202,134 @@ fn spikes_that_recur_in_fast_rows_are_no_alarms() {
 fn a_glitch_in_the_history_does_not_loosen_a_relation() {
     let mut history = fan(0..900, 3.0);
     for (_, row) in &mut history {
-        row[POWER] = 100.0 * row[0];
+        row[POWER] = 100.0 * row[SPEED];
     }
     history[400].1[POWER] = -9999.0;
-    let explained = fit(&one("fan", history), None).explained(0);
+
+    let explained = fit(&fleet_of_one("fan", history), None).explained(SPEED);
     assert!(explained > Some(0.99), "{explained:?}");
 }
 
 #[test]
 fn a_flag_is_reported_only_when_it_is_wrong() {
+    const IS_ON: usize = 0;
+    // The pump runs in 30 of 50 rows. Its fields are a flag and its speed.
     let pump = |row: i64, speed: f64| {
         let is_on = f64::from(row % 50 < 30);
-        (row * MINUTE, vec![is_on, is_on * (speed + (row * row % 7) as f64)])
+        (row * MINUTE, vec![is_on, is_on * (speed + jitter(row, 7))])
     };
-    let model = fit(&one("pump", (0..900).map(|row| pump(row, 1000.0)).collect()), None);
+    let model = fit(&fleet_of_one("pump", (0..900).map(|row| pump(row, 1000.0)).collect()), None);
     let mut later: Vec<TimedRow> = (900..1000).map(|row| pump(row, 1100.0)).collect();
-    later[60].1[0] = 0.0;
-    let (_, mut residuals) = model.start("pump", later[0].0, 0.3);
+    // The higher speed must not be blamed on the flag, which is wrong in just this row.
+    later[60].1[IS_ON] = 0.0;
+
+    let (_, mut residuals) = model.start("pump", later[0].0, ALARMS_PER_DAY);
     let deviations = residuals.push_all(&model, &later).unwrap();
-    assert_eq!(deviations.iter().position(|row| row[0].score >= 1.0), Some(60));
+
+    assert_eq!(deviations.iter().position(|row| row[IS_ON].score >= 1.0), Some(60));
 }
 
 #[test]
 fn one_stop_among_many_healthy_rows_is_not_learned_either() {
     let mut history = fan(0..6000, 10.0);
     add_power(&mut history[4000..4020], -600.0);
-    let outages = fit(&one("fan", history), None).outages();
-    assert_eq!(outages.map(|it| (it.periods, it.field)), Some((1, POWER)));
+
+    let outages = fit(&fleet_of_one("fan", history), None).outages();
+    assert_eq!(outages.map(|outages| (outages.periods, outages.field)), Some((1, POWER)));
 }
 
 #[test]
 fn a_relation_may_be_less_exact_at_a_load_that_the_history_has_seldom_seen() {
-    // The load is high in one of 50 rows.
+    // The fields are the load and the output. In the history, the load is high in one of 50 rows.
     let drive = |row: i64, efficiency: f64, is_high: bool| {
-        let load = if is_high { 30.0 } else { 10.0 } + (row * row % 47) as f64 / 10.0;
-        (row * MINUTE, vec![load, efficiency * load + (row * row % 13) as f64 / 100.0])
+        let load = if is_high { 30.0 } else { 10.0 } + jitter(row, 47) / 10.0;
+        (row * MINUTE, vec![load, efficiency * load + jitter(row, 13) / 100.0])
     };
     let history = (0..900).map(|row| drive(row, 1.0, row % 50 == 0)).collect();
-    let model = fit(&one("drive", history), None);
+    let model = fit(&fleet_of_one("drive", history), None);
     let alarms_at = |efficiency| {
         let later: Vec<TimedRow> = (900..1000).map(|row| drive(row, efficiency, true)).collect();
-        alarms(&model, "drive", &later, 0.3).len()
+        alarm_rows(&model, "drive", &later, ALARMS_PER_DAY).len()
     };
+
     assert_eq!(alarms_at(0.97), 0);
     assert!(alarms_at(0.5) > 90);
 }
 
+/// Simulates the direction of the wind, which turns by some degrees in each row, and that of a
+/// nacelle that follows it.
+fn turbine(rows: Range<i64>, mut direction: f64) -> Vec<TimedRow> {
+    let mut random = StdRng::seed_from_u64(rows.start as u64);
+    let rows = rows.map(|row| {
+        direction += random.random_range(-20.0..20.0);
+        let nacelle = direction + random.random_range(-3.0..3.0);
+        (row * MINUTE, vec![direction.rem_euclid(360.0), f64::rem_euclid(nacelle, 360.0)])
+    });
+    rows.collect()
+}
+
 #[test]
 fn a_direction_may_pass_north() {
-    // The nacelle follows the wind, which turns by some degrees in each row.
-    let turbine = |rows: Range<i64>, mut direction: f64| {
-        let mut random = StdRng::seed_from_u64(rows.start as u64);
-        let all = rows.map(|row| {
-            direction += random.random_range(-20.0..20.0);
-            let nacelle = direction + random.random_range(-3.0..3.0);
-            (row * MINUTE, vec![direction.rem_euclid(360.0), f64::rem_euclid(nacelle, 360.0)])
-        });
-        all.collect::<Vec<TimedRow>>()
-    };
-    let model = fit(&one("turbine", turbine(0..900, 350.0)), None);
+    const NACELLE: usize = 1;
+    let model = fit(&fleet_of_one("turbine", turbine(0..900, 350.0)), None);
     let mut later = turbine(900..2900, 0.0);
     // The nacelle jams.
-    let jammed_at = later[1900].1[1];
-    later[1900..].iter_mut().for_each(|(_, row)| row[1] = jammed_at);
-    let found = alarms(&model, "turbine", &later, 0.3);
+    let jammed_at = later[1900].1[NACELLE];
+    later[1900..].iter_mut().for_each(|(_, row)| row[NACELLE] = jammed_at);
+
+    let found = alarm_rows(&model, "turbine", &later, ALARMS_PER_DAY);
+
     assert!(found.len() > 50 && found[0] > 1900, "{found:?}");
 }
 
 #[test]
 fn a_new_machine_inherits_what_its_fleet_tolerates() {
-    let mut fleet = serde_json::to_value(fit(&one("old", fan(0..900, 3.0)), None)).unwrap();
+    // The tolerance is set and read through the model's serialized form.
+    let mut fleet =
+        serde_json::to_value(fit(&fleet_of_one("old", fan(0..900, 3.0)), None)).unwrap();
     fleet["tolerance"] = serde_json::json!({"events": 2.5, "states": 2.0});
     let base: Relations = serde_json::from_value(fleet.clone()).unwrap();
-    let adapted = fit(&one("new", fan(5000..5100, 3.0)), Some(&base));
+
+    let adapted = fit(&fleet_of_one("new", fan(5000..5100, 3.0)), Some(&base));
+
     assert_eq!(serde_json::to_value(adapted).unwrap()["tolerance"], fleet["tolerance"]);
+}
+
+/// Simulates a load a little above `size`, and an output that is lower by `loss`.
+fn drive(rows: Range<i64>, size: f64, loss: f64) -> Vec<TimedRow> {
+    let rows = rows.map(|row| {
+        let load = size + jitter(row, 47) / 10.0;
+        (row * MINUTE, vec![load, load - loss + jitter(row, 13) / 100.0])
+    });
+    rows.collect()
 }
 
 #[test]
 fn the_usual_load_of_one_large_machine_in_a_fleet_is_not_rare() {
-    let drive = |rows: Range<i64>, size: f64, loss: f64| {
-        let all = rows.map(|row| {
-            let load = size + (row * row % 47) as f64 / 10.0;
-            (row * MINUTE, vec![load, load - loss + (row * row % 13) as f64 / 100.0])
-        });
-        all.collect::<Vec<TimedRow>>()
-    };
     let mut fleet: Fleet =
-        (0..8).map(|at| (format!("small{at}"), drive(0..100, 10.0, 0.0))).collect();
+        (0..8).map(|index| (format!("small{index}"), drive(0..100, 10.0, 0.0))).collect();
     fleet.insert("large".to_owned(), drive(0..100, 40.0, 0.0));
+
     let model = fit(&fleet, None);
-    assert_eq!(alarms(&model, "large", &drive(100..200, 40.0, 0.0), 0.3), [0usize; 0]);
-    assert!(alarms(&model, "large", &drive(100..200, 40.0, 2.0), 0.3).len() > 90);
+
+    assert_eq!(
+        alarm_rows(&model, "large", &drive(100..200, 40.0, 0.0), ALARMS_PER_DAY),
+        [0usize; 0]
+    );
+    assert!(alarm_rows(&model, "large", &drive(100..200, 40.0, 2.0), ALARMS_PER_DAY).len() > 90);
 }
 
 #[test]
 fn a_valve_with_the_range_of_a_circle_is_no_direction() {
+    // Read as degrees, the positions 4 and 356 would be close. The second field tells them apart.
     let mut random = StdRng::seed_from_u64(1);
     let rows = (0..900).map(|row| {
         let level = [4.0, 356.0, 4.0, 356.0, 4.0, 356.0, 4.0, 200.0, 200.0][row as usize / 10 % 9];
         let position: f64 = level + random.random_range(-1.0..1.0);
         (row * MINUTE, vec![position, position / 7.0 + random.random_range(-0.3..0.3)])
     });
-    let explained = fit(&one("valve", rows.collect()), None).explained(1);
+
+    let explained = fit(&fleet_of_one("valve", rows.collect()), None).explained(1);
     assert!(explained > Some(0.99), "{explained:?}");
 }
 
@@ -278,5 +341,6 @@ fn rare_high_loads_in_the_history_are_no_outages() {
         let load = if row % 1500 > 1485 { 90.0 } else { usual } + random.random_range(-3.0..3.0);
         (row * MINUTE, vec![load, load * load / 10.0 + random.random_range(-3.0..3.0)])
     });
-    assert_eq!(fit(&one("drive", rows.collect()), None).outages(), None);
+
+    assert_eq!(fit(&fleet_of_one("drive", rows.collect()), None).outages(), None);
 }

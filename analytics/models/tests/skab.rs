@@ -1,4 +1,5 @@
-//! A real test bed: trained on SKAB's anomaly-free recording, judged on its experiments.
+//! Tests on SKAB, a public data set of a water circuit: models learn its anomaly-free recording,
+//! and are judged on its experiments with labelled faults.
 //!
 //! Each experiment runs under conditions of its own, so it counts as a new series: the first
 //! windows calibrate it, and only what comes after is judged. Metrics: area under the ROC curve
@@ -9,12 +10,34 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::common::*;
-use tidewire_models::{FitOptions, Kind, Model, Scorer};
+use tidewire_models::{FitOptions, Kind, Model, Scorer, TrainingSet};
 use tidewire_stream::{Row, SeriesKey, WindowSpec};
 
 const SECOND: i64 = 1_000_000_000;
+const SENSORS: [&str; 8] =
+    ["acc1", "acc2", "current", "pressure", "temp", "thermo", "voltage", "flow"];
 
-pub fn data() -> Option<PathBuf> {
+/// The name of the series that the judged models learn.
+const TRAINED_SERIES: &str = "anomaly-free";
+
+fn window() -> WindowSpec {
+    WindowSpec { length: 32, hop: 2, lateness: 0, ..WindowSpec::default() }
+}
+
+fn fit_options() -> FitOptions {
+    FitOptions { epochs: 12, ..FitOptions::default() }
+}
+
+fn set_of_series(name: &str, rows: &[Row]) -> TrainingSet {
+    training_set(&SENSORS, &window(), &[(&SeriesKey::new("t", name, ""), rows)])
+}
+
+fn fit(kind: Kind, set: &TrainingSet, options: &FitOptions) -> Model {
+    Model::train(model_spec(kind, &window()), set, options, &mut |_| {}).unwrap()
+}
+
+/// Returns the folder of the data set, or reports the test as skipped.
+fn skab_dir() -> Option<PathBuf> {
     let root = std::env::var_os("TIDEWIRE_DATA")
         .map(PathBuf::from)
         .unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data"));
@@ -26,144 +49,168 @@ pub fn data() -> Option<PathBuf> {
     None
 }
 
-/// Eight sensors a second, and the labels where there are any.
-pub fn read(path: &Path) -> (Vec<Row>, Vec<bool>) {
+/// Returns a row for each second, and whether it is labelled faulty. The columns are the time, the
+/// eight sensors and, in an experiment, the label.
+fn read_csv(path: &Path) -> (Vec<Row>, Vec<bool>) {
     let text = std::fs::read_to_string(path).unwrap();
     let mut rows = Vec::new();
     let mut labels = Vec::new();
-    for (i, line) in text.lines().skip(1).enumerate() {
+    for (second, line) in text.lines().skip(1).enumerate() {
         let cells: Vec<&str> = line.split(';').collect();
-        let values = cells[1..9].iter().map(|c| c.parse().unwrap()).collect();
-        rows.push(Row { time: i as i64 * SECOND, sequence: i as u64 + 1, values });
-        labels.push(cells.get(9).is_some_and(|c| c.starts_with('1')));
+        let values = cells[1..9].iter().map(|cell| cell.parse().unwrap()).collect();
+        rows.push(Row { time: second as i64 * SECOND, sequence: second as u64 + 1, values });
+        labels.push(cells.get(9).is_some_and(|cell| cell.starts_with('1')));
     }
     (rows, labels)
 }
 
-/// Probability that a faulty second scores above a normal one.
-pub fn auc(scores: &[f64], labels: &[bool]) -> f64 {
+/// The area under the ROC curve: the probability that a faulty second scores above a normal one.
+fn auc(scores: &[f64], labels: &[bool]) -> f64 {
     let mut order: Vec<usize> = (0..scores.len()).collect();
     order.sort_by(|a, b| scores[*a].total_cmp(&scores[*b]));
-    let (mut rank_sum, mut i) = (0.0, 0);
-    while i < order.len() {
-        let mut j = i;
-        while j < order.len() && scores[order[j]] == scores[order[i]] {
-            j += 1;
+
+    // This is the Mann-Whitney statistic. Equal scores share the mean of their ranks.
+    let mut rank_sum = 0.0;
+    let mut tie_start = 0;
+    while tie_start < order.len() {
+        let mut tie_end = tie_start;
+        while tie_end < order.len() && scores[order[tie_end]] == scores[order[tie_start]] {
+            tie_end += 1;
         }
-        let rank = (i + j + 1) as f64 / 2.0;
-        rank_sum += rank * order[i..j].iter().filter(|k| labels[**k]).count() as f64;
-        i = j;
+        let rank = (tie_start + tie_end + 1) as f64 / 2.0;
+        rank_sum +=
+            rank * order[tie_start..tie_end].iter().filter(|index| labels[**index]).count() as f64;
+        tie_start = tie_end;
     }
-    let positive = labels.iter().filter(|l| **l).count() as f64;
+
+    let positive = labels.iter().filter(|label| **label).count() as f64;
     let negative = labels.len() as f64 - positive;
     (rank_sum - positive * (positive + 1.0) / 2.0) / (positive * negative)
 }
 
+/// The confusion matrix of alarms and labels.
 #[derive(Default)]
 struct Counts {
     hit: f64,
     false_alarm: f64,
     missed: f64,
-    right: f64,
+    true_negative: f64,
 }
 
 impl Counts {
+    fn add(&mut self, is_alarm: bool, is_faulty: bool) {
+        match (is_alarm, is_faulty) {
+            (true, true) => self.hit += 1.0,
+            (true, false) => self.false_alarm += 1.0,
+            (false, true) => self.missed += 1.0,
+            (false, false) => self.true_negative += 1.0,
+        }
+    }
+
     fn f1(&self) -> f64 {
         2.0 * self.hit / (2.0 * self.hit + self.false_alarm + self.missed)
     }
 
     /// The share of normal seconds that are called faulty.
-    fn false_alarms(&self) -> f64 {
-        self.false_alarm / (self.false_alarm + self.right)
+    fn false_alarm_rate(&self) -> f64 {
+        self.false_alarm / (self.false_alarm + self.true_negative)
     }
 }
 
-/// Mean area, F1 and false alarms. The experiments may have the name of the recording that was learned.
-fn judge(skab: &Path, kind: Kind, same_name: bool) -> (f64, f64, f64) {
-    let window = WindowSpec { length: 32, hop: 2, lateness: 0, ..WindowSpec::default() };
-    let names = ["acc1", "acc2", "current", "pressure", "temp", "thermo", "voltage", "flow"];
-    let key = SeriesKey::new("t", "anomaly-free", "");
-    let (free, _) = read(&skab.join("anomaly-free/anomaly-free.csv"));
-    let set = set(&names, &window, &[(&key, &free)]);
-    let options = FitOptions { epochs: 12, ..FitOptions::default() };
-    let model = Model::train(spec(kind, &window), &set, &options, &mut |_| {}).unwrap();
-    let model = Arc::new(model);
-
+fn experiment_files(skab: &Path) -> Vec<PathBuf> {
     let mut files: Vec<PathBuf> = ["valve1", "other"]
         .iter()
-        .flat_map(|d| std::fs::read_dir(skab.join(d)).unwrap().map(|e| e.unwrap().path()))
+        .flat_map(|folder| {
+            std::fs::read_dir(skab.join(folder)).unwrap().map(|entry| entry.unwrap().path())
+        })
         .collect();
     files.sort();
-    let (mut areas, mut counts) = (Vec::new(), Counts::default());
-    for file in &files {
-        let (rows, labels) = read(file);
-        let name = file.display().to_string();
-        let series = SeriesKey::new("t", if same_name { "anomaly-free" } else { &name }, "");
-        let windows = cut(&series, &rows, &window);
-        let scores = Scorer::new(model.clone()).score(&windows).unwrap();
-        let (mut ratios, mut truth) = (Vec::new(), Vec::new());
-        let mut own = Counts::default();
-        for (window, score) in windows.iter().zip(&scores) {
-            let Some(score) = score.as_ref().filter(|s| s.kind != Kind::Flatline) else { continue };
-            let label = labels[(window.end / SECOND) as usize];
-            match (score.ratio() > 1.0, label) {
-                (true, true) => own.hit += 1.0,
-                (true, false) => own.false_alarm += 1.0,
-                (false, true) => own.missed += 1.0,
-                (false, false) => own.right += 1.0,
-            }
-            ratios.push(score.ratio());
-            truth.push(label);
+    files
+}
+
+/// Returns the score of each judged window as a multiple of the threshold, and its label.
+fn score_experiment(model: &Arc<Model>, file: &Path, series: &str) -> (Vec<f64>, Vec<bool>) {
+    let (rows, labels) = read_csv(file);
+    let windows = cut_windows(&SeriesKey::new("t", series, ""), &rows, &window());
+    let scores = Scorer::new(model.clone()).score(&windows).unwrap();
+    let judged = windows.iter().zip(&scores).filter_map(|(window, score)| {
+        let score = score.as_ref().filter(|score| score.kind != Kind::Flatline)?;
+        Some((score.ratio(), labels[(window.end / SECOND) as usize]))
+    });
+    judged.unzip()
+}
+
+#[derive(Debug)]
+struct Quality {
+    mean_auc: f64,
+    f1: f64,
+    false_alarm_rate: f64,
+}
+
+/// Trains a model and judges it on the experiments. Each is scored as the series `series`, or
+/// else under the name of its file.
+fn judge(skab: &Path, kind: Kind, series: Option<&str>) -> Quality {
+    let (healthy, _) = read_csv(&skab.join("anomaly-free/anomaly-free.csv"));
+    let model = Arc::new(fit(kind, &set_of_series(TRAINED_SERIES, &healthy), &fit_options()));
+
+    let mut areas = Vec::new();
+    let mut total = Counts::default();
+    for file in &experiment_files(skab) {
+        let path = file.display().to_string();
+        let (ratios, labels) = score_experiment(&model, file, series.unwrap_or(&path));
+        let mut counts = Counts::default();
+        for (ratio, is_faulty) in ratios.iter().zip(&labels) {
+            let is_alarm = *ratio > 1.0;
+            counts.add(is_alarm, *is_faulty);
+            total.add(is_alarm, *is_faulty);
         }
-        let area = auc(&ratios, &truth);
+        let area = auc(&ratios, &labels);
         let name = file.strip_prefix(skab).unwrap().display();
         println!(
             "{kind:>12} {name:<14} AUC {area:.3}  F1 {:.3}  (of {} windows)",
-            own.f1(),
-            truth.len()
+            counts.f1(),
+            labels.len()
         );
         areas.push(area);
-        counts.hit += own.hit;
-        counts.false_alarm += own.false_alarm;
-        counts.missed += own.missed;
-        counts.right += own.right;
     }
+
     let mean = areas.iter().sum::<f64>() / areas.len() as f64;
-    let (f1, false_alarms) = (counts.f1(), counts.false_alarms());
+    let f1 = total.f1();
+    let false_alarms = total.false_alarm_rate();
+    let same_name = series.is_some();
     println!(
         "{kind:>12} mean AUC {mean:.3}, F1 over all {f1:.3}, false alarms {false_alarms:.3}, same name {same_name}"
     );
-    (mean, f1, false_alarms)
+    Quality { mean_auc: mean, f1, false_alarm_rate: false_alarms }
 }
 
 #[test]
 fn faults_of_a_water_circuit_are_distinguished_from_normal_running() {
-    let Some(skab) = data() else { return };
+    let Some(skab) = skab_dir() else { return };
     for kind in [Kind::Pca, Kind::Autoencoder] {
-        let (area, f1, others) = judge(&skab, kind, false);
-        assert!(area > 0.7, "{kind}: mean AUC {area:.3}");
-        assert!(f1 > 0.5, "{kind}: F1 {f1:.3}");
+        let new = judge(&skab, kind, None);
+        assert!(new.mean_auc > 0.7, "{kind}: {new:?}");
+        assert!(new.f1 > 0.5, "{kind}: {new:?}");
+
         // A machine that is known by name and runs otherwise than it did is no fault.
-        let (_, f1, same) = judge(&skab, kind, true);
-        assert!(f1 > 0.5 && same < others + 0.1, "{kind}: F1 {f1:.3}, {same:.3} false alarms");
+        let known = judge(&skab, kind, Some(TRAINED_SERIES));
+        assert!(known.f1 > 0.5, "{kind}: {known:?}");
+        assert!(known.false_alarm_rate < new.false_alarm_rate + 0.1, "{kind}: {known:?}");
     }
 }
 
-/// How much better a few minutes of an experiment are rebuilt if the network begins with another one's: the mean over the experiments,
-/// with several seeds.
-fn gain(skab: &Path, other: &Model) -> f64 {
-    let window = WindowSpec { length: 32, hop: 2, lateness: 0, ..WindowSpec::default() };
-    let names = ["acc1", "acc2", "current", "pressure", "temp", "thermo", "voltage", "flow"];
-    let (mut sum, mut count) = (0.0, 0.0);
+/// Trains on five minutes of an experiment, starting from the weights of `other`. Returns the error
+/// relative to a start from scratch, as the geometric mean over experiments and seeds.
+fn warm_start_error(skab: &Path, other: &Model) -> f64 {
+    let mut sum = 0.0;
+    let mut count = 0.0;
     for file in 0..8 {
-        let (rows, _) = read(&skab.join(format!("valve1/{file}.csv")));
-        let key = SeriesKey::new("t", "new", "");
-        let set = set(&names, &window, &[(&key, &rows[..300])]);
+        let (rows, _) = read_csv(&skab.join(format!("valve1/{file}.csv")));
+        let set = set_of_series("new", &rows[..300]);
         for seed in 1..=3 {
-            let from = Some(other.weights_for(8, 32).unwrap());
-            let options = FitOptions { epochs: 12, seed, from, ..FitOptions::default() };
-            let model = Model::train(spec(Kind::Autoencoder, &window), &set, &options, &mut |_| {});
-            let start = model.unwrap().start().unwrap();
+            let from = Some(other.weights_for(SENSORS.len(), window().length).unwrap());
+            let options = FitOptions { seed, from, ..fit_options() };
+            let start = fit(Kind::Autoencoder, &set, &options).start().unwrap();
             sum += (start.error / start.own_error).ln();
             count += 1.0;
         }
@@ -171,26 +218,28 @@ fn gain(skab: &Path, other: &Model) -> f64 {
     (sum / count).exp()
 }
 
+/// Reorders each field on its own by strides of large primes, so that no pattern remains.
+fn shuffle_values(healthy: &[Row]) -> Vec<Row> {
+    let mut shuffled = healthy.to_vec();
+    let count = healthy.len();
+    for (index, row) in shuffled.iter_mut().enumerate() {
+        row.values = (0..8)
+            .map(|field| healthy[(index * 7919 + field * 104_729) % count].values[field])
+            .collect();
+    }
+    shuffled
+}
+
 #[test]
 fn the_same_machine_on_another_day_is_a_better_start_than_noise() {
-    let Some(skab) = data() else { return };
-    let window = WindowSpec { length: 32, hop: 2, lateness: 0, ..WindowSpec::default() };
-    let names = ["acc1", "acc2", "current", "pressure", "temp", "thermo", "voltage", "flow"];
-    let key = SeriesKey::new("t", "before", "");
-    let options = FitOptions { epochs: 12, ..FitOptions::default() };
-    let trained = |rows: &[Row]| {
-        let set = set(&names, &window, &[(&key, rows)]);
-        Model::train(spec(Kind::Autoencoder, &window), &set, &options, &mut |_| {}).unwrap()
-    };
-    let (free, _) = read(&skab.join("anomaly-free/anomaly-free.csv"));
-    // The control has as many rows of the same values, in an order that means nothing.
-    let mut shuffled = free.clone();
-    let count = free.len();
-    for (at, row) in shuffled.iter_mut().enumerate() {
-        row.values =
-            (0..8).map(|field| free[(at * 7919 + field * 104_729) % count].values[field]).collect();
-    }
-    let (sister, control) = (gain(&skab, &trained(&free)), gain(&skab, &trained(&shuffled)));
+    let Some(skab) = skab_dir() else { return };
+    let trained =
+        |rows: &[Row]| fit(Kind::Autoencoder, &set_of_series("before", rows), &fit_options());
+    let (healthy, _) = read_csv(&skab.join("anomaly-free/anomaly-free.csv"));
+
+    let sister = warm_start_error(&skab, &trained(&healthy));
+    let control = warm_start_error(&skab, &trained(&shuffle_values(&healthy)));
+
     println!(
         "error beside that from nothing: {sister:.3} with the same machine, {control:.3} with noise"
     );

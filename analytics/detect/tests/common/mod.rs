@@ -1,5 +1,9 @@
-//! A pump that shakes, as samples and as a recording.
+//! The fixture of the detector's tests: simulated pumps, recordings of them, and trained models.
+//!
+//! A pump gives one row of vibration each millisecond, so the number of a row is also its time in
+//! milliseconds since [`START`]. A worn pump knocks.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use tidewire_detect::{DetectOptions, TrainOptions, train};
@@ -9,8 +13,17 @@ use tidewire_store::{Store, StoreOptions, TopicId, TopicMeta};
 use tidewire_types::event::FaultTruth;
 use tidewire_types::sensor::Vibration;
 
+/// A millisecond in nanoseconds.
 pub const MS: i64 = 1_000_000;
+/// The time of the first row.
 pub const START: i64 = 1_700_000_000_000_000_000;
+
+/// The bounds of a scan that has neither a start nor an end.
+pub const ALL_TIME: (Option<i64>, Option<i64>) = (None, None);
+
+pub fn time_of_row(row: usize) -> i64 {
+    START + row as i64 * MS
+}
 
 /// Small deterministic noise source (xorshift), roughly normal with unit deviation.
 pub struct Noise(u64);
@@ -21,6 +34,7 @@ impl Noise {
     }
 
     pub fn draw(&mut self) -> f64 {
+        // The sum of twelve uniform numbers has the mean 6 and the variance 1.
         let mut sum = -6.0;
         for _ in 0..12 {
             self.0 ^= self.0 << 13;
@@ -32,29 +46,34 @@ impl Noise {
     }
 }
 
-/// `seconds` at 1 kHz; knocks 90 times a second where `faulty` says so (ms since the start).
+/// Simulates a shaft at 24 Hz, which knocks 90 times a second in the rows where it is worn.
 pub fn vibration(
     point: &str,
     seconds: usize,
     seed: u64,
-    faulty: impl Fn(usize) -> bool,
+    is_worn_at: impl Fn(usize) -> bool,
 ) -> Vec<Vibration> {
     let mut noise = Noise::new(seed);
-    let (mut phase, mut ring) = (seed as f64, 0.0_f64);
+    let mut phase = seed as f64;
+    // Each knock makes the housing ring with this amplitude, which then decays.
+    let mut ring = 0.0_f64;
     (0..seconds * 1000)
-        .map(|i| {
+        .map(|row| {
             phase += std::f64::consts::TAU * (24.0 + 0.05 * noise.draw()) / 1000.0;
             ring *= 0.9;
-            if faulty(i) && i % 11 == 0 {
+            if is_worn_at(row) && row % 11 == 0 {
                 ring = 4.0 + 0.4 * noise.draw();
             }
-            let knock = ring * (1.9 * i as f64).sin();
+            let knock = ring * (1.9 * row as f64).sin();
+
             let mut axis = |gain: f64, knock: f64| {
                 (gain * (phase.sin() + 0.3 * (2.0 * phase).sin()) + 0.2 * noise.draw() + knock)
                     as f32
             };
-            let (x, y, z) = (axis(1.0, knock), axis(0.6, 0.5 * knock), axis(0.8, 0.8 * knock));
-            Vibration { point: point.into(), x, y, z: z + 9.81 }
+            let x = axis(1.0, knock);
+            let y = axis(0.6, 0.5 * knock);
+            let z = axis(0.8, 0.8 * knock) + 9.81;
+            Vibration { point: point.into(), x, y, z }
         })
         .collect()
 }
@@ -78,7 +97,12 @@ pub fn sample<T: TypeSupport>(value: &T, point: &str, time: i64, sequence: u64) 
     Sample { info, payload: payload(value).into() }
 }
 
-pub fn topic<T: TypeSupport>(store: &Store, name: &str) -> TopicId {
+/// The sample of a pump's row. Sequence numbers count from 1.
+pub fn sample_of_row(value: &Vibration, point: &str, row: usize) -> Sample {
+    sample(value, point, time_of_row(row), row as u64 + 1)
+}
+
+pub fn register_topic<T: TypeSupport>(store: &Store, name: &str) -> TopicId {
     let meta = TopicMeta {
         keyed: T::KEYED,
         descriptor: Some(T::descriptor().as_ref().clone()),
@@ -87,37 +111,48 @@ pub fn topic<T: TypeSupport>(store: &Store, name: &str) -> TopicId {
     store.register_topic(&meta).unwrap()
 }
 
-/// A recording of two pumps; pump 1 is worn in each of `faults` (ms since the start).
-pub fn record(dir: &Path, seconds: usize, seed: u64, faults: &[(usize, usize)]) {
+/// What [`record`] simulates.
+#[derive(Clone, Copy)]
+pub struct TwoPumps<'a> {
+    pub seconds: usize,
+    pub seed: u64,
+    /// The rows in which `pump1` is worn. `pump2` is always healthy.
+    pub faults: &'a [Range<usize>],
+}
+
+/// Records the pumps on the topic `vibration`, and their faults on the topic `truth`.
+pub fn record(dir: &Path, TwoPumps { seconds, seed, faults }: TwoPumps<'_>) {
     let store = Store::open(dir, StoreOptions::default()).unwrap();
-    let id = topic::<Vibration>(&store, "vibration");
-    for (n, point) in ["pump1", "pump2"].into_iter().enumerate() {
-        let worn = |i: usize| n == 0 && faults.iter().any(|(a, b)| (*a..*b).contains(&i));
-        for (i, v) in vibration(point, seconds, seed + n as u64, worn).iter().enumerate() {
-            let time = START + i as i64 * MS;
-            store.append(id, &sample(v, point, time, i as u64 + 1)).unwrap();
+    let id = register_topic::<Vibration>(&store, "vibration");
+    for (pump, point) in ["pump1", "pump2"].into_iter().enumerate() {
+        let worn = |row: usize| pump == 0 && faults.iter().any(|fault| fault.contains(&row));
+        for (row, value) in vibration(point, seconds, seed + pump as u64, worn).iter().enumerate() {
+            store.append(id, &sample_of_row(value, point, row)).unwrap();
         }
     }
-    let id = topic::<FaultTruth>(&store, "truth");
-    for (n, truth) in truths(faults).iter().enumerate() {
-        store.append(id, &sample(truth, "pump1", truth.end_ns, n as u64 + 1)).unwrap();
+
+    let id = register_topic::<FaultTruth>(&store, "truth");
+    for (index, truth) in truths(faults).iter().enumerate() {
+        store.append(id, &sample(truth, "pump1", truth.end_ns, index as u64 + 1)).unwrap();
     }
     store.close().unwrap();
 }
 
-pub fn truths(faults: &[(usize, usize)]) -> Vec<FaultTruth> {
-    let truth = |(n, (start, end)): (usize, &(usize, usize))| FaultTruth {
+/// Describes the faults of `pump1` as the ground truth that detections are compared with.
+pub fn truths(faults: &[Range<usize>]) -> Vec<FaultTruth> {
+    let truth = |(index, rows): (usize, &Range<usize>)| FaultTruth {
         point: "pump1".into(),
         topic: "vibration".into(),
         kind: "bearing".into(),
-        id: n as u32 + 1,
-        start_ns: START + *start as i64 * MS,
-        end_ns: START + *end as i64 * MS,
+        id: index as u32 + 1,
+        start_ns: time_of_row(rows.start),
+        end_ns: time_of_row(rows.end),
         detail: String::new(),
     };
     faults.iter().enumerate().map(truth).collect()
 }
 
+/// The options for a short training on the topic `vibration`.
 pub fn train_options(kind: Kind) -> TrainOptions {
     TrainOptions {
         topic: "vibration".into(),
@@ -127,10 +162,10 @@ pub fn train_options(kind: Kind) -> TrainOptions {
     }
 }
 
-/// Trains on a fault-free recording and saves the model.
-pub fn trained(dir: &Path, kind: Kind) -> PathBuf {
+/// Records healthy pumps in `dir/normal`, trains a model on them, and returns the model's file.
+pub fn train_and_save(dir: &Path, kind: Kind) -> PathBuf {
     let recording = dir.join("normal");
-    record(&recording, 20, 1, &[]);
+    record(&recording, TwoPumps { seconds: 20, seed: 1, faults: &[] });
     let types = tidewire_types::registry();
     let model = train(&recording, &types, &train_options(kind), &mut |_| {}).unwrap();
     let file = dir.join("vibration.twm");
@@ -138,6 +173,7 @@ pub fn trained(dir: &Path, kind: Kind) -> PathBuf {
     file
 }
 
-pub fn options(file: PathBuf) -> DetectOptions {
+/// The options for a detector with this one model.
+pub fn detect_options(file: PathBuf) -> DetectOptions {
     DetectOptions { models: vec![file.into()], ..DetectOptions::default() }
 }

@@ -1,4 +1,4 @@
-//! Chronos-Bolt, with the published weights of `chronos-bolt-tiny`.
+//! Tests of the pretrained forecaster Chronos-Bolt, with the weights of `chronos-bolt-tiny`.
 
 mod files;
 mod fine_tune;
@@ -7,18 +7,20 @@ mod pull;
 
 use std::path::PathBuf;
 
-fn tiny() -> PathBuf {
+/// The folder of the published checkpoint.
+fn tiny_dir() -> PathBuf {
     let dir = tidewire_skip::venv().join("models/chronos-bolt-tiny");
     assert!(dir.is_dir(), "{} is missing: run make setup-test", dir.display());
     dir
 }
 
-fn file(name: &str) -> Vec<u8> {
-    std::fs::read(tiny().join(name)).unwrap()
+/// Reads a file of the published checkpoint.
+fn tiny_file(name: &str) -> Vec<u8> {
+    std::fs::read(tiny_dir().join(name)).unwrap()
 }
 
 #[track_caller]
-fn assert_says(error: impl ToString, words: &str) {
+fn assert_says(error: impl ToString, expected: &str) {
     let error = error.to_string();
-    assert!(error.contains(words), "no `{words}` in: {error}");
+    assert!(error.contains(expected), "no `{expected}` in: {error}");
 }

@@ -1,10 +1,11 @@
-//! Series for tests: noise, a vibrating pump, windows of either.
+//! Fixtures for the models that score windows: a simulated pump, and the steps of training.
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_models::{FitOptions, Kind, Model, ModelSpec, TrainingSet};
 use tidewire_stream::{Row, SeriesKey, SeriesProfile, Window, WindowSpec, Windows};
 
+/// A millisecond in nanoseconds.
 pub const MS: i64 = 1_000_000;
 
 pub fn noise(rng: &mut StdRng) -> f64 {
@@ -16,18 +17,23 @@ pub fn noise(rng: &mut StdRng) -> f64 {
 /// bearing defect knocks 90 times a second and rings at 310 Hz.
 pub fn vibration(rows: usize, seed: u64, fault: Option<usize>) -> Vec<Vec<f64>> {
     let mut rng = StdRng::seed_from_u64(seed);
-    let (mut phase, mut speed, mut ring, mut next) = (0.0_f64, 24.0_f64, 0.0_f64, 0.0_f64);
+    let mut phase = 0.0_f64;
+    let mut speed = 24.0_f64;
+    let mut ring = 0.0_f64;
+    let mut next_knock = 0.0_f64;
     (0..rows)
-        .map(|i| {
-            let t = i as f64 / 1000.0;
+        .map(|index| {
+            let seconds = index as f64 / 1000.0;
             speed += 0.002 * noise(&mut rng) + 0.001 * (24.0 - speed);
             phase += std::f64::consts::TAU * speed / 1000.0;
+
             ring *= 0.93;
-            if fault.is_some_and(|f| i >= f) && t >= next {
+            if fault.is_some_and(|first| index >= first) && seconds >= next_knock {
                 ring = 3.0 + 0.3 * noise(&mut rng);
-                next = t + 1.0 / 90.0;
+                next_knock = seconds + 1.0 / 90.0;
             }
-            let knock = ring * (std::f64::consts::TAU * 310.0 * t).sin();
+            let knock = ring * (std::f64::consts::TAU * 310.0 * seconds).sin();
+
             let base = phase.sin() + 0.4 * (2.0 * phase + 0.5).sin() + 0.2 * (5.0 * phase).sin();
             vec![
                 base + 0.25 * noise(&mut rng) + knock,
@@ -38,13 +44,14 @@ pub fn vibration(rows: usize, seed: u64, fault: Option<usize>) -> Vec<Vec<f64>> 
         .collect()
 }
 
-/// Rows `period` ns apart.
-pub fn rows(values: Vec<Vec<f64>>, period: i64) -> Vec<Row> {
-    let row = |(i, values)| Row { time: i as i64 * period, sequence: i as u64 + 1, values };
+/// Gives the values times that start at 0 and are `period` nanoseconds apart.
+pub fn timed_rows(values: Vec<Vec<f64>>, period: i64) -> Vec<Row> {
+    let row =
+        |(index, values)| Row { time: index as i64 * period, sequence: index as u64 + 1, values };
     values.into_iter().enumerate().map(row).collect()
 }
 
-pub fn cut(key: &SeriesKey, rows: &[Row], spec: &WindowSpec) -> Vec<Window> {
+pub fn cut_windows(key: &SeriesKey, rows: &[Row], spec: &WindowSpec) -> Vec<Window> {
     let mut windows = Windows::new(spec.clone()).unwrap();
     let mut out = Vec::new();
     for row in rows {
@@ -54,22 +61,27 @@ pub fn cut(key: &SeriesKey, rows: &[Row], spec: &WindowSpec) -> Vec<Window> {
     out
 }
 
-pub fn set(fields: &[&str], spec: &WindowSpec, series: &[(&SeriesKey, &[Row])]) -> TrainingSet {
+/// Collects the profile and the windows of each series.
+pub fn training_set(
+    fields: &[&str],
+    spec: &WindowSpec,
+    series: &[(&SeriesKey, &[Row])],
+) -> TrainingSet {
     let mut set = TrainingSet {
-        fields: fields.iter().map(|f| f.to_string()).collect(),
+        fields: fields.iter().map(|field| field.to_string()).collect(),
         length: spec.length,
         ..TrainingSet::default()
     };
     for (key, rows) in series {
         let mut profile = SeriesProfile::default();
-        rows.iter().for_each(|r| profile.observe(r));
+        rows.iter().for_each(|row| profile.observe(row));
         set.profiles.insert((*key).clone(), profile);
-        set.windows.insert((*key).clone(), cut(key, rows, spec));
+        set.windows.insert((*key).clone(), cut_windows(key, rows, spec));
     }
     set
 }
 
-pub fn spec(kind: Kind, window: &WindowSpec) -> ModelSpec {
+pub fn model_spec(kind: Kind, window: &WindowSpec) -> ModelSpec {
     ModelSpec {
         id: format!("test-{kind}"),
         topic: "t".into(),
@@ -79,10 +91,10 @@ pub fn spec(kind: Kind, window: &WindowSpec) -> ModelSpec {
     }
 }
 
-pub fn quick() -> FitOptions {
+pub fn quick_fit() -> FitOptions {
     FitOptions { epochs: 6, windows: 768, ..FitOptions::default() }
 }
 
 pub fn train(kind: Kind, set: &TrainingSet, window: &WindowSpec) -> Model {
-    Model::train(spec(kind, window), set, &quick(), &mut |_| {}).unwrap()
+    Model::train(model_spec(kind, window), set, &quick_fit(), &mut |_| {}).unwrap()
 }
