@@ -1,11 +1,13 @@
-//! The diagnostics for invalid IDL.
+//! Tests of the diagnostics for invalid IDL and ROS messages: the message, the place and the help.
+//! Each case adds a short text to an empty registry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidewire_idl::descriptor::{Definition, Member, TypeRef};
 use tidewire_idl::{Codec, IdlError, TypeDescriptor, TypeRegistry};
 
-fn error(name: &str, text: &str) -> String {
+/// Returns the error for a file with this name and text, as the user sees it.
+fn error_text(name: &str, text: &str) -> String {
     TypeRegistry::new().add_str(name, text).unwrap_err().to_string()
 }
 
@@ -19,7 +21,8 @@ error: unknown type `flot`
 3 |     flot x;
   |     ^^^^
   = help: did you mean `float`?";
-    assert_eq!(error("a.idl", text), expected);
+
+    assert_eq!(error_text("a.idl", text), expected);
 }
 
 #[test]
@@ -32,7 +35,8 @@ error: `;` missing, found `float`
 2 |   float x
   |          ^
   = help: add `;` here";
-    assert_eq!(error("a.idl", text), expected);
+
+    assert_eq!(error_text("a.idl", text), expected);
 }
 
 #[test]
@@ -44,14 +48,17 @@ error: `P` already has a member `x`
 1 | struct P { float x; double x; };
   |                            ^
   = help: rename one of them";
-    assert_eq!(error("a.idl", "struct P { float x; double x; };"), expected);
+
+    assert_eq!(error_text("a.idl", "struct P { float x; double x; };"), expected);
 }
 
 #[test]
 fn a_missing_include_lists_the_search_path() {
     let mut types = TypeRegistry::new();
     types.include_dir("/nowhere/idl");
+
     let error = types.add_str("here/a.idl", "#include \"geometry.idl\"\n").unwrap_err();
+
     let expected = "\
 error: cannot find include file `geometry.idl`
  --> here/a.idl:1:10
@@ -71,28 +78,37 @@ error: unterminated comment
 2 | /* and so on
   | ^^
   = help: add `*/`; everything up to the end of the file is in this comment";
-    assert_eq!(error("a.idl", "struct P { float x; };\n/* and so on\nstruct Q {"), expected);
-    let behind = error("a.idl", "#define ROWS 4 /* and so on\nstruct Q { float x; };");
-    assert!(behind.starts_with("error: unterminated comment\n --> a.idl:1:16"), "{behind}");
+
+    assert_eq!(error_text("a.idl", "struct P { float x; };\n/* and so on\nstruct Q {"), expected);
+
+    let after_a_define = error_text("a.idl", "#define ROWS 4 /* and so on\nstruct Q { float x; };");
+    assert!(
+        after_a_define.starts_with("error: unterminated comment\n --> a.idl:1:16"),
+        "{after_a_define}"
+    );
 }
 
 #[test]
 fn several_errors_are_reported_at_once() {
     let text = "struct P {\n  flot x;\n  dubble y;\n  long ok;\n};\nstruct Q { P p; strin s; };\n";
+
     let error = TypeRegistry::new().add_str("a.idl", text).unwrap_err();
-    let lines: Vec<_> = error.diagnostics().iter().map(|d| (d.line, d.column)).collect();
+
+    let lines: Vec<_> =
+        error.diagnostics().iter().map(|diagnostic| (diagnostic.line, diagnostic.column)).collect();
     assert_eq!(lines, [(2, 3), (3, 3), (6, 17)]);
-    let helps: Vec<_> = error.diagnostics().iter().filter_map(|d| d.help.as_deref()).collect();
-    let meant = ["float", "double", "string"].map(|t| format!("did you mean `{t}`?"));
+    let helps: Vec<_> =
+        error.diagnostics().iter().filter_map(|diagnostic| diagnostic.help.as_deref()).collect();
+    let meant = ["float", "double", "string"].map(|name| format!("did you mean `{name}`?"));
     assert_eq!(helps, meant);
 }
 
 #[test]
 fn names_of_other_languages_are_translated() {
-    for (wrong, right) in [("bool", "boolean"), ("int", "long"), ("f64", "double")] {
-        let text = format!("struct P {{ {wrong} x; }};");
-        let help = format!("= help: IDL calls it `{right}`");
-        assert!(error("a.idl", &text).ends_with(&help), "{}", error("a.idl", &text));
+    for (foreign_name, idl_name) in [("bool", "boolean"), ("int", "long"), ("f64", "double")] {
+        let text = format!("struct P {{ {foreign_name} x; }};");
+        let help = format!("= help: IDL calls it `{idl_name}`");
+        assert!(error_text("a.idl", &text).ends_with(&help), "{}", error_text("a.idl", &text));
     }
 }
 
@@ -109,7 +125,7 @@ fn what_is_not_supported_is_named() {
         ("struct N { sequence<N> children; };", "`N` contains itself"),
         ("struct P { @key @optional long x; };", "a key member cannot be optional"),
     ] {
-        let error = error("a.idl", text);
+        let error = error_text("a.idl", text);
         assert!(error.starts_with(&format!("error: {message}")), "{text}: {error}");
     }
 }
@@ -117,19 +133,24 @@ fn what_is_not_supported_is_named() {
 #[test]
 fn values_outside_their_type_are_refused() {
     for text in [
+        // Constants and defaults that do not fit their type.
         "const octet A = 256;",
         "const short A = 1 << 15;",
         "const long A = \"one\";",
         "const string<2> A = \"abc\";",
         "struct P { @default(300) octet x; };",
         "struct P { @default(TRUE) long x; };",
+        // Literals and flags that collide or exceed their bit bound.
         "enum E { @value(5) A, @value(5) B };",
         "@bit_bound(8) enum E { @value(200) A };",
         "@bit_bound(8) bitmask M { @position(8) A };",
+        // Sizes below 1.
         "struct P { long x[0]; };",
         "struct P { sequence<long, -1> x; };",
+        // An id or a label that is used twice.
         "struct P { @id(1) long a; @id(1) long b; };",
         "union U switch (long) { case 1: long a; case 1: long b; };",
+        // A discriminator that is no integer, a division by zero, and too large an array.
         "union U switch (double) { case 1: long a; };",
         "const long A = 1 / 0;",
         "struct P { long x[1000][1000][1000]; };",
@@ -146,7 +167,9 @@ fn an_error_inside_an_include_is_shown_there() {
     std::fs::write(dir.path().join("inner.idl"), "struct I { lnog x; };\n").unwrap();
     let main = dir.path().join("main.idl");
     std::fs::write(&main, "#include \"inner.idl\"\nstruct M { I i; };\n").unwrap();
+
     let error = TypeRegistry::new().add_file(&main).unwrap_err();
+
     assert!(error.diagnostics()[0].file.ends_with("inner.idl"), "{error}");
     assert_eq!(error.diagnostics()[0].help.as_deref(), Some("did you mean `long`?"));
 }
@@ -155,15 +178,19 @@ fn an_error_inside_an_include_is_shown_there() {
 fn two_definitions_of_one_name_conflict_across_files() {
     let mut types = TypeRegistry::new();
     types.add_str("a.idl", "struct P { long x; };").unwrap();
+    // An equal definition is no conflict.
     types.add_str("b.idl", "struct P { long x; };").unwrap();
+
     let error = types.add_str("c.idl", "struct P { short x; };").unwrap_err();
     assert!(matches!(&error, IdlError::Conflict { name, .. } if name == "P"), "{error}");
+
     assert!(types.add_file("no/such.idl").unwrap_err().to_string().contains("no/such.idl"));
 }
 
 #[test]
 fn a_wrong_message_is_shown_too() {
-    let error = error("pkg/msg/Pose.msg", "float64 x\nflaot64 y  # typo\n");
+    let error = error_text("pkg/msg/Pose.msg", "float64 x\nflaot64 y  # typo\n");
+
     let expected = "\
 error: unknown type `flaot64`
  --> pkg/msg/Pose.msg:2:1
@@ -181,12 +208,14 @@ fn a_long_chain_of_structs_does_not_overflow_the_stack() {
     for level in (0..20_000).rev() {
         text += &format!("struct S{level} {{ S{} inner; }};\n", level + 1);
     }
-    let error = error("a.idl", &text);
+
+    let error = error_text("a.idl", &text);
     assert!(error.contains("types nest deeper than 64 at `S64`"), "{error}");
 }
 
 #[test]
 fn a_descriptor_cannot_hide_its_depth_by_using_inner_types_first() {
+    // Each struct holds the one before it, and `All` lists them all, innermost first.
     let member = |level: usize| {
         Member::new(level, &format!("s{level}"), TypeRef::Named(format!("S{level}")))
     };

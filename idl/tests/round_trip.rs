@@ -1,12 +1,15 @@
 //! Whatever the type and the value: what is written is read back, keys and columns agree with the
 //! values, and broken bytes are errors.
+//!
+//! Most tests draw a random type and value from each seed, and name the seed when they fail.
 
-use crate::random;
 use std::sync::Arc;
 
-use crate::random::{Dice, Rng};
+use crate::random::{self, Dice, Rng};
+use serde_json::json;
 use tidewire_idl::{
-    Codec, ColumnSink, ColumnType, Columns, Definition, Encoding, KeyReader, TypeDescriptor, Value,
+    Codec, ColumnSink, ColumnType, Columns, Definition, Encoding, KeyReader, TypeDescriptor,
+    TypeRegistry, Value,
 };
 
 const ENCODINGS: [Encoding; 4] =
@@ -22,16 +25,19 @@ fn values_survive_every_encoding_and_json() {
             let value = random::value(&descriptor, &mut rng);
             for encoding in ENCODINGS {
                 let payload = codec.encode(&value, encoding).unwrap();
-                let back = codec.decode(&payload);
-                let back = back.unwrap_or_else(|e| panic!("{seed} {encoding:?}: {e}\n{value}"));
-                assert_eq!(back, value, "seed {seed} {encoding:?}");
+                let decoded = codec.decode(&payload);
+                let decoded =
+                    decoded.unwrap_or_else(|error| panic!("{seed} {encoding:?}: {error}\n{value}"));
+                assert_eq!(decoded, value, "seed {seed} {encoding:?}");
             }
+
             let json = value.to_json();
-            let back = codec.value_from_json(&json);
-            let back = back.unwrap_or_else(|e| panic!("seed {seed}: {e}\n{json}"));
-            assert_eq!(back, value, "seed {seed} {json}");
+            let decoded = codec.value_from_json(&json);
+            let decoded = decoded.unwrap_or_else(|error| panic!("seed {seed}: {error}\n{json}"));
+            assert_eq!(decoded, value, "seed {seed} {json}");
         }
-        // A description survives a recording.
+
+        // Recordings store the descriptor as JSON.
         let text = serde_json::to_string(&descriptor).unwrap();
         assert_eq!(serde_json::from_str::<TypeDescriptor>(&text).unwrap(), descriptor);
     }
@@ -46,6 +52,7 @@ fn keys_are_the_same_from_samples_and_from_keys() {
         let Some(keys) = KeyReader::new(&descriptor) else { continue };
         let codec = Codec::new(&descriptor).unwrap();
         let value = random::value(&descriptor, &mut rng);
+
         let mut hashes = Vec::new();
         for encoding in ENCODINGS {
             let payload = codec.encode(&value, encoding).unwrap();
@@ -56,12 +63,15 @@ fn keys_are_the_same_from_samples_and_from_keys() {
             };
             let key = keys.key_payload(&payload).unwrap();
             assert_eq!(keys.key_hash_of_key(&key).unwrap(), hash, "seed {seed} {encoding:?}");
-            codec.decode_key(&key).unwrap_or_else(|e| panic!("seed {seed} {encoding:?}: {e}"));
+            codec
+                .decode_key(&key)
+                .unwrap_or_else(|error| panic!("seed {seed} {encoding:?}: {error}"));
             let other = keys.transcode_key(&key, encoding).unwrap();
             assert_eq!(other, key, "seed {seed} {encoding:?}");
             hashes.push(hash);
             keyed += 1;
         }
+
         hashes.dedup();
         assert!(hashes.len() <= 1, "seed {seed}: an instance has one hash: {hashes:?}");
     }
@@ -71,29 +81,34 @@ fn keys_are_the_same_from_samples_and_from_keys() {
 #[test]
 fn an_instance_is_the_same_however_it_is_encoded() {
     // XCDR1 pads before the `long long`, XCDR2 does not; it puts a delimiter before the enums.
-    let mut types = tidewire_idl::TypeRegistry::new();
+    let mut types = TypeRegistry::new();
     let idl = "@final struct Uneven { @key long a; double value; @key long long b; };\n\
                enum E { ZERO, ONE };\n\
                @mutable struct Deep { @key @id(9) Uneven uneven; @key @id(2) string<5> name; };\n\
                @appendable struct Enums { @key E enums[2]; @key Uneven uneven; };";
     types.add_str("uneven.idl", idl).unwrap();
-    let uneven = serde_json::json!({ "a": 1, "value": 0.5, "b": 2 });
+    let uneven = json!({ "a": 1, "value": 0.5, "b": 2 });
+
     for (name, json) in [
         ("Uneven", uneven.clone()),
-        ("Deep", serde_json::json!({ "uneven": uneven, "name": "x" })),
-        ("Enums", serde_json::json!({ "enums": ["ZERO", "ONE"], "uneven": uneven })),
+        ("Deep", json!({ "uneven": uneven, "name": "x" })),
+        ("Enums", json!({ "enums": ["ZERO", "ONE"], "uneven": uneven })),
     ] {
-        let t = types.get(name).unwrap();
-        let (codec, keys) = (Codec::new(&t).unwrap(), KeyReader::new(&t).unwrap());
+        let ty = types.get(name).unwrap();
+        let codec = Codec::new(&ty).unwrap();
+        let keys = KeyReader::new(&ty).unwrap();
         let value = codec.value_from_json(&json).unwrap();
         let encoded = |encoding| codec.encode(&value, encoding).unwrap();
         let hash = keys.key_hash(&encoded(Encoding::XCDR1)).unwrap();
+
         for encoding in ENCODINGS {
             let payload = encoded(encoding);
             assert_eq!(keys.key_hash(&payload).unwrap(), hash, "{name} {encoding:?}");
             let key = keys.key_payload(&payload).unwrap();
             assert_eq!(keys.key_hash_of_key(&key).unwrap(), hash, "{name} {encoding:?}");
         }
+
+        // The case shows something only if its key really differs between the representations.
         let sent = keys.key_hash_sent(&encoded(Encoding::XCDR2)).unwrap();
         assert_ne!(sent, hash, "{name} is no example");
     }
@@ -101,27 +116,31 @@ fn an_instance_is_the_same_however_it_is_encoded() {
 
 #[test]
 fn a_union_belongs_to_a_key_as_a_whole() {
-    let mut types = tidewire_idl::TypeRegistry::new();
+    let mut types = TypeRegistry::new();
     let idl = "struct P { @key octet id; long rest; };\n\
                union I switch (@key long) { case 3: long i; };\n\
                union U switch (long) { case 0: P p; case 1: I i; default: octet o; };\n\
                struct T { @key U u; double value; };";
     types.add_str("union.idl", idl).unwrap();
-    let t = types.get("T").unwrap();
-    let (codec, keys) = (Codec::new(&t).unwrap(), KeyReader::new(&t).unwrap());
-    let of = |rest: i32| {
-        let json = serde_json::json!({ "u": { "p": { "id": 1, "rest": rest } }, "value": 0.5 });
+    let ty = types.get("T").unwrap();
+    let codec = Codec::new(&ty).unwrap();
+    let keys = KeyReader::new(&ty).unwrap();
+    let value_with_rest = |rest: i32| {
+        let json = json!({ "u": { "p": { "id": 1, "rest": rest } }, "value": 0.5 });
         codec.value_from_json(&json).unwrap()
     };
+
     for encoding in ENCODINGS {
-        let payload = codec.encode(&of(7), encoding).unwrap();
+        // `rest` is no key of `P`, but it counts inside the union.
+        let payload = codec.encode(&value_with_rest(7), encoding).unwrap();
         let key = keys.key_payload(&payload).unwrap();
         assert_eq!(keys.key_hash_of_key(&key), keys.key_hash(&payload), "{encoding:?}");
         assert_eq!(codec.decode_key(&key).unwrap().get("u.p.rest"), Some(&Value::I32(7)));
-        let other = codec.encode(&of(8), encoding).unwrap();
+        let other = codec.encode(&value_with_rest(8), encoding).unwrap();
         assert_ne!(keys.key_hash(&other), keys.key_hash(&payload), "{encoding:?}");
-        // Inside, a discriminator that is the key elsewhere is not all of it.
-        let json = serde_json::json!({ "u": { "i": { "i": 77 } } });
+
+        // The same holds for the member of `I`, whose own key is only its discriminator.
+        let json = json!({ "u": { "i": { "i": 77 } } });
         let payload = codec.encode(&codec.value_from_json(&json).unwrap(), encoding).unwrap();
         let key = keys.key_payload(&payload).unwrap();
         assert_eq!(keys.key_hash_of_key(&key), keys.key_hash(&payload), "{encoding:?}");
@@ -130,22 +149,26 @@ fn a_union_belongs_to_a_key_as_a_whole() {
 }
 
 fn has_mutable_union(descriptor: &TypeDescriptor) -> bool {
-    descriptor.types.values().any(|d| {
-        matches!(d, Definition::Union { extensibility: tidewire_idl::Extensibility::Mutable, .. })
+    descriptor.types.values().any(|definition| {
+        matches!(
+            definition,
+            Definition::Union { extensibility: tidewire_idl::Extensibility::Mutable, .. }
+        )
     })
 }
 
-/// Keeps what it gets as JSON.
-struct Sink(Vec<Option<serde_json::Value>>, Vec<usize>);
+/// Keeps all values that each column receives, as JSON.
+struct JsonSink {
+    received: Vec<Vec<serde_json::Value>>,
+}
 
-impl Sink {
+impl JsonSink {
     fn put(&mut self, column: usize, value: serde_json::Value) {
-        self.0[column] = Some(value);
-        self.1[column] += 1;
+        self.received[column].push(value);
     }
 }
 
-impl ColumnSink for Sink {
+impl ColumnSink for JsonSink {
     fn null(&mut self, column: usize) {
         self.put(column, serde_json::Value::Null);
     }
@@ -175,6 +198,16 @@ impl ColumnSink for Sink {
     }
 }
 
+/// What a column of this type should receive for a decoded value.
+fn expected_cell(column_type: ColumnType, decoded: &Value) -> serde_json::Value {
+    match (column_type, decoded) {
+        (_, Value::Null) => serde_json::Value::Null,
+        (ColumnType::Json, other) => other.to_json().to_string().into(),
+        (ColumnType::U64, Value::Bitmask { value, .. }) => (*value).into(),
+        (_, other) => other.to_json(),
+    }
+}
+
 #[test]
 fn columns_hold_what_decoding_finds() {
     let mut compared = 0;
@@ -184,31 +217,51 @@ fn columns_hold_what_decoding_finds() {
         let codec = Codec::new(&descriptor).unwrap();
         let columns = Columns::new(&descriptor);
         let value = random::value(&descriptor, &mut rng);
+
         for encoding in ENCODINGS {
             let payload = codec.encode(&value, encoding).unwrap();
-            let count = columns.columns().len();
-            let mut sink = Sink(vec![None; count], vec![0; count]);
-            columns.read(&payload, &mut sink).unwrap_or_else(|e| panic!("seed {seed}: {e}"));
-            assert!(sink.1.iter().all(|n| *n == 1), "seed {seed}: {:?}", sink.1);
-            for (column, got) in columns.columns().iter().zip(&sink.0) {
-                let got = got.as_ref().unwrap();
+            let mut sink = JsonSink { received: vec![Vec::new(); columns.columns().len()] };
+
+            columns
+                .read(&payload, &mut sink)
+                .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+
+            for (column, received) in columns.columns().iter().zip(&sink.received) {
+                assert_eq!(received.len(), 1, "seed {seed} {}", column.name);
+                let actual = &received[0];
                 // An absent struct has no members to look up.
                 let Some(expected) = value.get(&column.name) else {
-                    assert!(got.is_null(), "seed {seed} {}", column.name);
+                    assert!(actual.is_null(), "seed {seed} {}", column.name);
                     continue;
                 };
-                let expected = match (column.ty, expected) {
-                    (_, Value::Null) => serde_json::Value::Null,
-                    (ColumnType::Json, v) => v.to_json().to_string().into(),
-                    (ColumnType::U64, Value::Bitmask { value, .. }) => (*value).into(),
-                    (_, v) => v.to_json(),
-                };
-                assert_eq!(*got, expected, "seed {seed} {}", column.name);
+                let expected = expected_cell(column.ty, expected);
+                assert_eq!(*actual, expected, "seed {seed} {}", column.name);
                 compared += 1;
             }
         }
     }
     assert!(compared > 10_000, "{compared}");
+}
+
+/// Returns truncated copies, copies with up to three changed bytes, and one that is too long.
+fn damaged_copies(payload: &[u8], rng: &mut Rng) -> Vec<Vec<u8>> {
+    let mut inputs: Vec<Vec<u8>> =
+        (0..payload.len()).step_by(3).map(|length| payload[..length].to_vec()).collect();
+    for _ in 0..40 {
+        let mut broken = payload.to_vec();
+        for _ in 0..1 + rng.below(3) {
+            let offset = rng.below(broken.len());
+            broken[offset] = match rng.below(4) {
+                0 => 0xff,
+                1 => 0,
+                2 => broken[offset] ^ (1 << rng.below(8)),
+                _ => rng.next() as u8,
+            };
+        }
+        inputs.push(broken);
+    }
+    inputs.push([payload, &[0; 9]].concat());
+    inputs
 }
 
 #[test]
@@ -221,30 +274,19 @@ fn cut_and_mutated_payloads_never_panic() {
         let columns = Columns::new(&descriptor);
         let keys = KeyReader::new(&descriptor);
         let value = random::value(&descriptor, &mut rng);
+
         for encoding in ENCODINGS {
             let payload = codec.encode(&value, encoding).unwrap();
-            let mut inputs: Vec<Vec<u8>> =
-                (0..payload.len()).step_by(3).map(|n| payload[..n].to_vec()).collect();
-            for _ in 0..40 {
-                let mut broken = payload.clone();
-                for _ in 0..1 + rng.below(3) {
-                    let at = rng.below(broken.len());
-                    broken[at] = match rng.below(4) {
-                        0 => 0xff,
-                        1 => 0,
-                        2 => broken[at] ^ (1 << rng.below(8)),
-                        _ => rng.next() as u8,
-                    };
-                }
-                inputs.push(broken);
-            }
-            inputs.push([&payload[..], &[0; 9]].concat());
-            for input in inputs {
+            for input in damaged_copies(&payload, &mut rng) {
                 if let Err(error) = codec.decode(&input) {
                     errors += 1;
-                    assert!(error.offset().is_none_or(|o| o <= input.len() + 8), "{error}");
+                    assert!(
+                        error.offset().is_none_or(|offset| offset <= input.len() + 8),
+                        "{error}"
+                    );
                     assert!(!error.to_string().is_empty());
                 }
+
                 let _ = codec.decode_key(&input);
                 let _ = columns.read(&input, &mut random::Discard);
                 if let Some(keys) = &keys {
@@ -258,39 +300,45 @@ fn cut_and_mutated_payloads_never_panic() {
     assert!(errors > 1000, "{errors}");
 }
 
-#[test]
-fn hostile_descriptions_are_refused() {
-    let refuse = |json: serde_json::Value| {
-        let descriptor: TypeDescriptor = serde_json::from_value(json).unwrap();
-        let error = Codec::new(&descriptor).unwrap_err().to_string();
-        assert!(KeyReader::new(&descriptor).is_none());
-        let columns = Columns::new(&descriptor);
-        assert!(columns.columns().is_empty());
-        assert_eq!(
-            columns.read(&[0, 1, 0, 0], &mut random::Discard).unwrap_err().to_string(),
-            error
-        );
-        error
-    };
-    let of = |ty: serde_json::Value| {
-        serde_json::json!({ "name": "T", "types": { "T": { "kind": "struct", "extensibility": "final",
-            "base": null, "members": [{ "name": "m", "id": 0, "ty": ty }] } } })
-    };
-    assert!(refuse(of(serde_json::json!({ "named": "T" }))).contains("contains itself"));
-    assert!(refuse(of(serde_json::json!({ "named": "X" }))).contains("not contained"));
-    let byte = serde_json::json!({ "primitive": "u8" });
-    let huge =
-        serde_json::json!({ "array": { "element": byte, "dims": [4294967295u32, 4294967295u32] } });
-    assert!(refuse(of(huge)).contains("elements"));
-    let mut deep = byte;
-    for _ in 0..100 {
-        deep = serde_json::json!({ "sequence": { "element": deep, "bound": null } });
-    }
-    assert!(refuse(of(deep)).contains("nest deeper"));
-    assert!(refuse(serde_json::json!({ "name": "T", "types": {} })).contains("not contained"));
+/// Asserts that the codec and the readers of keys and columns all refuse a descriptor, and returns
+/// the error.
+fn refusal(json: serde_json::Value) -> String {
+    let descriptor: TypeDescriptor = serde_json::from_value(json).unwrap();
+    let error = Codec::new(&descriptor).unwrap_err().to_string();
+    assert!(KeyReader::new(&descriptor).is_none());
+    let columns = Columns::new(&descriptor);
+    assert!(columns.columns().is_empty());
+    assert_eq!(columns.read(&[0, 1, 0, 0], &mut random::Discard).unwrap_err().to_string(), error);
+    error
 }
 
-/// Looked at part by part, most of these keys would take years.
+/// Returns the descriptor of a struct `T` with one member of the type `ty`.
+fn struct_with_member(ty: serde_json::Value) -> serde_json::Value {
+    let members = json!([{ "name": "m", "id": 0, "ty": ty }]);
+    let definition =
+        json!({ "kind": "struct", "extensibility": "final", "base": null, "members": members });
+    json!({ "name": "T", "types": { "T": definition } })
+}
+
+#[test]
+fn hostile_descriptions_are_refused() {
+    assert!(refusal(struct_with_member(json!({ "named": "T" }))).contains("contains itself"));
+    assert!(refusal(struct_with_member(json!({ "named": "X" }))).contains("not contained"));
+
+    let byte = json!({ "primitive": "u8" });
+    let huge = json!({ "array": { "element": byte, "dims": [u32::MAX, u32::MAX] } });
+    assert!(refusal(struct_with_member(huge)).contains("elements"));
+
+    let mut deep = byte;
+    for _ in 0..100 {
+        deep = json!({ "sequence": { "element": deep, "bound": null } });
+    }
+    assert!(refusal(struct_with_member(deep)).contains("nest deeper"));
+
+    assert!(refusal(json!({ "name": "T", "types": {} })).contains("not contained"));
+}
+
+/// Most of these keys have so many parts that visiting each would take years.
 #[test]
 fn keys_of_many_parts_are_prepared() {
     let nested = (0..20).fold("octet".to_owned(), |element, _| format!("sequence<{element}>"));
@@ -300,16 +348,18 @@ fn keys_of_many_parts_are_prepared() {
          struct Bounded {{ @key {bounded} m; }};\n\
          struct Optional0 {{ }};\n"
     );
-    for i in 0..40 {
-        let next = i + 1;
-        let two = format!("@optional Optional{i} a; @optional Optional{i} b;");
+    for level in 0..40 {
+        let next = level + 1;
+        let two = format!("@optional Optional{level} a; @optional Optional{level} b;");
         idl += &format!("struct Optional{next} {{ {two} }};\n");
     }
     idl += "struct Doubling { @key octet id; @key Optional40 m; };\n\
             struct Wide { @key sequence<sequence<Optional40, 16>, 16> m; };\n\
             struct Empties { @key octet id; @key Empty m[65536]; };\n";
-    let mut types = tidewire_idl::TypeRegistry::new();
+    let mut types = TypeRegistry::new();
     types.add_str("parts.idl", &idl).unwrap();
+
+    // This tells, for XCDR1 and XCDR2, whether every key fits in the 16 bytes of a key hash.
     let fits = |name: &str| KeyReader::new(&types.get(name).unwrap()).unwrap().always_fits();
     assert_eq!(fits("Nested"), [false; 2]);
     assert_eq!(fits("Bounded"), [false; 2]);
@@ -321,19 +371,21 @@ fn keys_of_many_parts_are_prepared() {
 #[test]
 fn missing_members_do_not_allocate_without_input() {
     // Each element of 4 bytes on the wire stands for 8 MiB of defaults.
-    let mut types = tidewire_idl::TypeRegistry::new();
+    let mut types = TypeRegistry::new();
     types
         .add_str(
             "a.idl",
             "@appendable struct E { double a[1048576]; }; struct T { sequence<E> list; };",
         )
         .unwrap();
-    let t = types.get("T").unwrap();
-    let mut payload = vec![0, 7, 0, 0];
-    payload.extend_from_slice(&4004u32.to_le_bytes());
-    payload.extend_from_slice(&1000u32.to_le_bytes());
-    payload.extend(std::iter::repeat_n(0, 4000));
-    let error = tidewire_idl::decode(&t, &payload).unwrap_err();
+    let ty = types.get("T").unwrap();
+    let mut payload = vec![0, 7, 0, 0]; // CDR2_LE
+    payload.extend_from_slice(&4004u32.to_le_bytes()); // bytes in the list
+    payload.extend_from_slice(&1000u32.to_le_bytes()); // elements
+    payload.extend(std::iter::repeat_n(0, 4000)); // each has the length 0
+
+    let error = tidewire_idl::decode(&ty, &payload).unwrap_err();
+
     assert_eq!(error.path(), "list[0].a");
     assert!(error.to_string().contains("more memory"), "{error}");
 }
