@@ -202,3 +202,131 @@ impl Model {
         Self::from_bytes(&bytes, &path.display().to_string())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// A model of the demo, whose header can be changed without breaking the checksum.
+    struct ShippedModel {
+        name: &'static str,
+        header: Value,
+        weights: Vec<u8>,
+    }
+
+    impl ShippedModel {
+        fn read(name: &'static str) -> Self {
+            let path = format!("{}/../../launch/models/{name}.twm", env!("CARGO_MANIFEST_DIR"));
+            let bytes = std::fs::read(path).unwrap();
+            let sections = FileSections::parse(&bytes, name).unwrap();
+            let header = serde_json::from_slice(sections.header).unwrap();
+            Self { name, header, weights: sections.weights.to_vec() }
+        }
+
+        /// Loads the model with `value` in place of the member at a JSON pointer.
+        fn load_with(&self, pointer: &str, value: Value) -> Result<Model, ModelError> {
+            let mut header = self.header.clone();
+            let (parent, member) = pointer.rsplit_once('/').unwrap();
+            header.pointer_mut(parent).expect(pointer)[member.replace("~1", "/")] = value;
+            let header = serde_json::to_vec(&header).unwrap();
+
+            let mut file = MAGIC.to_vec();
+            file.extend(FORMAT.to_le_bytes());
+            file.extend((header.len() as u32).to_le_bytes());
+            file.extend(((self.weights.len() / WEIGHT_BYTES) as u32).to_le_bytes());
+            file.extend(header);
+            file.extend(&self.weights);
+            file.extend(crc32fast::hash(&file).to_le_bytes());
+            Model::from_bytes(&file, self.name)
+        }
+
+        #[track_caller]
+        fn assert_corrupt_with(&self, pointer: &str, value: Value) {
+            match self.load_with(pointer, value) {
+                Err(ModelError::Corrupt { place, .. }) => assert_eq!(place, self.name),
+                other => panic!("{} with another {pointer}: {other:?}", self.name),
+            }
+        }
+
+        #[track_caller]
+        fn assert_length_is_checked(&self, pointer: &str) {
+            let list = self.header.pointer(pointer).and_then(Value::as_array).expect(pointer);
+            self.assert_corrupt_with(pointer, list[1..].into());
+            self.assert_corrupt_with(pointer, [&list[..], &list[..1]].concat().into());
+        }
+    }
+
+    #[test]
+    fn shipped_models_load_only_with_their_number_of_fields() {
+        for name in ["current", "joint_states", "quotes", "skab", "temperature", "vibration"] {
+            let model = ShippedModel::read(name);
+            model.load_with("/id", json!("renamed")).unwrap();
+            model.assert_length_is_checked("/fields");
+        }
+    }
+
+    #[test]
+    fn lists_of_another_length_are_corrupt() {
+        let shock = ShippedModel::read("quotes");
+        for list in [
+            "normalisers/exchange~1gateway~1AUR/fields",
+            "widening",
+            "chart/watches",
+            "chart/series/exchange~1gateway~1AUR",
+            "chart/scatter",
+            "chart/limits",
+            "statistic/horizons",
+            "statistic/logarithmic",
+            "statistic/usual/exchange~1gateway~1AUR",
+            "statistic/pooled",
+        ] {
+            shock.assert_length_is_checked(&format!("/parts/0/params/{list}"));
+        }
+        let flatline_limits = "/parts/1/params/limits";
+        shock.assert_length_is_checked(flatline_limits);
+    }
+
+    #[test]
+    fn impossible_sizes_and_limits_are_corrupt() {
+        let drift = ShippedModel::read("temperature");
+        let autoencoder = ShippedModel::read("vibration");
+        for size in [0, 1_u64 << 62] {
+            drift.assert_corrupt_with("/window/length", json!(size));
+            drift.assert_corrupt_with("/parts/0/params/chart/fields", json!(size));
+            autoencoder.assert_corrupt_with("/parts/0/params/statistic/shape/length", json!(size));
+            autoencoder
+                .assert_corrupt_with("/parts/0/params/statistic/shape/channels", json!(size));
+        }
+        drift.assert_corrupt_with("/window/hop", json!(0));
+        drift.assert_corrupt_with("/parts/0/params/chart/limits", json!([4.0, -4.0]));
+    }
+
+    #[test]
+    fn detectors_for_other_windows_are_corrupt() {
+        ShippedModel::read("vibration").assert_corrupt_with("/window/length", json!(32));
+
+        let pca = ShippedModel::read("current");
+        pca.assert_corrupt_with("/window/length", json!(32));
+        // The weights would also do for this shape.
+        pca.assert_corrupt_with("/parts/0/params/statistic", json!({"length": 64, "fields": 3}));
+        // A drift has fewer statistics than the chart watches.
+        pca.assert_corrupt_with("/parts/0/kind", json!("drift"));
+    }
+
+    #[test]
+    fn relations_with_parts_for_other_fields_are_corrupt() {
+        let relations = ShippedModel::read("joint_states");
+        relations.assert_corrupt_with("/relations/noise", json!([[]]));
+        for (member, value) in [
+            ("means", json!([0.0])),
+            ("calibrations", json!([{"slope": 0.0, "pivot": 0.0, "stretch": 1.0}])),
+            ("rows", json!([[0, [1.0]]])),
+            ("bands", json!({"18": {"rate": 1000.0, "powers": vec![1.0; 32]}})),
+        ] {
+            relations
+                .assert_corrupt_with(&format!("/relations/series/plant~1arm1/{member}"), value);
+        }
+    }
+}
