@@ -244,6 +244,20 @@ impl Chart {
         columns
     }
 
+    /// Whether it can score this many fields, with `watches` statistics each. The chart of a
+    /// damaged file may not.
+    pub(crate) fn is_valid_for(&self, fields: usize, watches: usize) -> bool {
+        let width = self.width();
+        // Deviations are clamped to a multiple of their limit, which panics if that is negative.
+        let has_positive_limits = self.limits.iter().all(|limit| *limit > 0.0);
+        has_positive_limits
+            && self.fields == fields
+            && self.watches.len() == watches
+            && fields.checked_mul(watches) == Some(width)
+            && self.scatter.len() == width
+            && self.series.values().all(|base| base.0.len() == width)
+    }
+
     /// Values per window.
     pub fn width(&self) -> usize {
         self.limits.len()

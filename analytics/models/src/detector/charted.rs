@@ -11,7 +11,9 @@ use serde_json::json;
 use tidewire_stream::{SeriesKey, Window};
 
 use super::series::{SeriesState, StartupCheck, StartupVerdict};
-use super::{Detector, Kind, Memory, Part, Progress, Score, TrainingSet, corrupt, parameter};
+use super::{
+    Detector, Dimensions, Kind, Memory, Part, Progress, Score, TrainingSet, corrupt, parameter,
+};
 use crate::chart::{Chart, Watch};
 use crate::network::FitOptions;
 use crate::numeric::quantile;
@@ -27,6 +29,11 @@ pub(crate) trait Statistic: Default + Send + Sync {
 
     /// How each of a field's statistics is watched.
     fn watches(&self) -> Vec<Watch>;
+
+    /// The windows that it can measure once it is fitted.
+    fn dimensions(&self) -> Dimensions {
+        Dimensions::default()
+    }
 
     /// Learns from the training windows that are not held out for the limits.
     fn fit(
@@ -70,6 +77,14 @@ struct TrainedChart {
 }
 
 impl TrainedChart {
+    /// Whether all parts are for this many fields, with `watches` statistics each. Those of a
+    /// damaged file may not be.
+    fn is_valid_for(&self, fields: usize, watches: usize) -> bool {
+        self.chart.is_valid_for(fields, watches)
+            && self.normalisers.values().all(|normaliser| normaliser.fields.len() == fields)
+            && self.widening.len() == fields
+    }
+
     fn initial_state(&self, series: &SeriesKey) -> SeriesState {
         let name = series.name();
         match (self.normalisers.get(&name), self.chart.known(&name)) {
@@ -82,16 +97,22 @@ impl TrainedChart {
 }
 
 impl<S: Statistic> Charted<S> {
-    pub(crate) fn load(part: &Part) -> Result<Self, ModelError> {
+    pub(crate) fn load(part: &Part, expected: Dimensions) -> Result<Self, ModelError> {
         let trained = TrainedChart {
             chart: parameter(part.kind, &part.params, "chart")?,
             normalisers: parameter(part.kind, &part.params, "normalisers")?,
             widening: parameter(part.kind, &part.params, "widening")?,
         };
-        Ok(Self {
-            statistic: S::load(&part.params["statistic"], &part.weights)?,
-            trained: Some(trained),
-        })
+        let statistic = S::load(&part.params["statistic"], &part.weights)?;
+
+        // A part that is loaded without a header only has to agree with itself.
+        let fields = expected.fields.unwrap_or(trained.widening.len());
+        statistic.dimensions().check(part.kind, Dimensions { fields: Some(fields), ..expected })?;
+        if !trained.is_valid_for(fields, statistic.watches().len()) {
+            let what = format!("its baselines and limits are not valid for {fields} fields");
+            return Err(corrupt(part.kind, what));
+        }
+        Ok(Self { statistic, trained: Some(trained) })
     }
 
     fn trained(&self) -> Result<&TrainedChart, ModelError> {

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 use tidewire_stream::{SeriesProfile, Window};
 
-use super::{Detector, Kind, Memory, Part, Progress, Score, TrainingSet, corrupt};
+use super::{Detector, Dimensions, Kind, Memory, Part, Progress, Score, TrainingSet, corrupt};
 use crate::ModelError;
 use crate::network::FitOptions;
 
@@ -62,8 +62,12 @@ fn highest_limit(limits: impl Iterator<Item = Option<u32>>) -> Option<u32> {
 }
 
 impl Flatline {
-    pub(crate) fn load(part: &Part) -> Result<Self, ModelError> {
-        serde_json::from_value(part.params.clone()).map_err(|error| corrupt(part.kind, error))
+    pub(crate) fn load(part: &Part, expected: Dimensions) -> Result<Self, ModelError> {
+        let flatline =
+            Self::deserialize(&part.params).map_err(|error| corrupt(part.kind, error))?;
+        let dimensions = Dimensions { fields: Some(flatline.limits.len()), rows: None };
+        dimensions.check(part.kind, expected)?;
+        Ok(flatline)
     }
 
     fn score_window(&self, window: &Window) -> Option<Score> {

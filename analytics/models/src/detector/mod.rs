@@ -21,6 +21,7 @@
 //! ```
 
 mod charted;
+mod dimensions;
 mod drift;
 mod flatline;
 mod reconstruction;
@@ -40,6 +41,7 @@ use crate::network::FitOptions;
 use crate::{ModelError, Normaliser};
 
 pub(crate) use charted::Charted;
+pub(crate) use dimensions::{Dimensions, is_oversized};
 pub(crate) use drift::Drift;
 pub(crate) use flatline::Flatline;
 pub use reconstruction::Start;
@@ -239,12 +241,17 @@ pub trait Detector: Send + Sync {
 /// # Errors
 /// When the part is invalid.
 pub fn load(part: &Part) -> Result<Box<dyn Detector>, ModelError> {
+    load_for(part, Dimensions::default())
+}
+
+/// Rebuilds a detector, and refuses it unless it can score the `expected` windows.
+pub(crate) fn load_for(part: &Part, expected: Dimensions) -> Result<Box<dyn Detector>, ModelError> {
     Ok(match part.kind {
-        Kind::Autoencoder => Box::new(Charted::<Autoencoder>::load(part)?),
-        Kind::Pca => Box::new(Charted::<Pca>::load(part)?),
-        Kind::Drift => Box::new(Charted::<Drift>::load(part)?),
-        Kind::Shock => Box::new(Charted::<Shock>::load(part)?),
-        Kind::Flatline => Box::new(Flatline::load(part)?),
+        Kind::Autoencoder => Box::new(Charted::<Autoencoder>::load(part, expected)?),
+        Kind::Pca => Box::new(Charted::<Pca>::load(part, expected)?),
+        Kind::Drift => Box::new(Charted::<Drift>::load(part, expected)?),
+        Kind::Shock => Box::new(Charted::<Shock>::load(part, expected)?),
+        Kind::Flatline => Box::new(Flatline::load(part, expected)?),
         Kind::Stale => Box::new(Stale::load(part)?),
     })
 }

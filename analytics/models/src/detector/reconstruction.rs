@@ -9,7 +9,9 @@ use serde_json::json;
 use tidewire_stream::Window;
 
 use super::charted::Statistic;
-use super::{Kind, Progress, TrainingSet, corrupt, normalised, parameter};
+use super::{
+    Dimensions, Kind, Progress, TrainingSet, corrupt, is_oversized, normalised, parameter,
+};
 use crate::chart::{Side, Watch};
 use crate::network::{FitOptions, Network, Shape, fit};
 use crate::numeric::mean_std;
@@ -90,6 +92,12 @@ impl Statistic for Autoencoder {
     const ALPHA: f64 = 0.35;
     const MIN_WINDOWS: usize = 32;
 
+    fn dimensions(&self) -> Dimensions {
+        let Some(network) = &self.network else { return Dimensions::default() };
+        let Shape { length, channels, .. } = network.shape();
+        Dimensions { fields: Some(channels), rows: Some(length) }
+    }
+
     fn watches(&self) -> Vec<Watch> {
         WATCHES.to_vec()
     }
@@ -154,8 +162,11 @@ impl Statistic for Autoencoder {
 
     fn load(params: &serde_json::Value, weights: &[f32]) -> Result<Self, ModelError> {
         let shape: Shape = parameter(Self::KIND, params, "shape")?;
+        if shape.channels == 0 || is_oversized(shape.length, shape.channels) {
+            return Err(corrupt(Kind::Autoencoder, "the size of its windows is out of range"));
+        }
         // Hidden sizes follow from the others: a header with different ones is corrupt.
-        if Shape::new(shape.length, shape.channels)? != shape {
+        if Shape::new(shape.length, shape.channels).ok() != Some(shape) {
             return Err(corrupt(Kind::Autoencoder, "its layer sizes are inconsistent"));
         }
         let start = serde_json::from_value(params["start"].clone()).ok();
@@ -178,6 +189,10 @@ const MAX_COMPONENTS: usize = 24;
 impl Statistic for Pca {
     const KIND: Kind = Kind::Pca;
     const ALPHA: f64 = 0.35;
+
+    fn dimensions(&self) -> Dimensions {
+        Dimensions { fields: Some(self.fields), rows: Some(self.length) }
+    }
 
     fn watches(&self) -> Vec<Watch> {
         WATCHES.to_vec()

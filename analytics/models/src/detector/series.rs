@@ -34,6 +34,13 @@ pub(crate) enum SeriesState {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Baseline(Normaliser, Base, Track);
 
+impl Baseline {
+    pub(crate) fn fields(&self) -> usize {
+        let Self(normaliser, ..) = self;
+        normaliser.fields.len()
+    }
+}
+
 impl SeriesState {
     pub(super) fn known(normaliser: Normaliser, base: Base, startup: Option<StartupCheck>) -> Self {
         Self::Known {

@@ -9,7 +9,7 @@ use serde_json::json;
 use tidewire_stream::Window;
 
 use super::charted::Statistic;
-use super::{Kind, Progress, TrainingSet, parameter};
+use super::{Dimensions, Kind, Progress, TrainingSet, corrupt, parameter};
 use crate::chart::{Side, Watch};
 use crate::network::FitOptions;
 use crate::{ModelError, Normaliser};
@@ -73,6 +73,10 @@ impl Statistic for Shock {
         vec![Watch { side: Side::Upper, least: 0.15 }; self.horizons.len()]
     }
 
+    fn dimensions(&self) -> Dimensions {
+        Dimensions { fields: Some(self.logarithmic.len()), rows: None }
+    }
+
     fn fit(
         &mut self,
         set: &TrainingSet,
@@ -130,11 +134,16 @@ impl Statistic for Shock {
     }
 
     fn load(params: &serde_json::Value, _weights: &[f32]) -> Result<Self, ModelError> {
-        Ok(Self {
+        let shock = Self {
             horizons: parameter(Self::KIND, params, "horizons")?,
             logarithmic: parameter(Self::KIND, params, "logarithmic")?,
             usual: parameter(Self::KIND, params, "usual")?,
             pooled: parameter(Self::KIND, params, "pooled")?,
-        })
+        };
+        let width = shock.logarithmic.len().saturating_mul(shock.horizons.len());
+        if shock.usual.values().chain([&shock.pooled]).any(|moves| moves.len() != width) {
+            return Err(corrupt(Self::KIND, "its usual moves are for other fields or horizons"));
+        }
+        Ok(shock)
     }
 }

@@ -18,8 +18,9 @@ use std::path::Path;
 use tidewire_log::files::{OsFiles, replace_via};
 
 use super::{Header, Model};
+use crate::detector::{self, Dimensions, is_oversized};
 use crate::relations::Relations;
-use crate::{Detector, Kind, ModelError, Part, detector};
+use crate::{Detector, Kind, ModelError};
 
 const MAGIC: &[u8; 8] = b"TWMODEL\n";
 
@@ -98,13 +99,19 @@ fn read_u32(bytes: &[u8], offset: usize) -> Option<u32> {
 
 /// Gives each part its weights, and builds its detector.
 fn load_detectors(
-    parts: &mut [Part],
+    header: &mut Header,
     weights: &[u8],
     place: &str,
 ) -> Result<Vec<Box<dyn Detector>>, ModelError> {
+    let Header { parts, fields, window, .. } = header;
     if parts.is_empty() {
         return Err(corrupt(place, "it holds no detector"));
     }
+
+    if window.check().is_err() || is_oversized(window.length, fields.len()) {
+        return Err(corrupt(place, "the length or the hop of its windows is out of range"));
+    }
+    let expected = Dimensions { fields: Some(fields.len()), rows: Some(window.length) };
 
     let (weights, _) = weights.as_chunks::<WEIGHT_BYTES>();
     let mut weights = weights.iter().copied().map(f32::from_le_bytes);
@@ -114,9 +121,17 @@ fn load_detectors(
         if part.weights.len() != part.weight_count {
             return Err(corrupt(place, format!("the {} part has too few weights", part.kind)));
         }
-        detectors.push(detector::load(part)?);
+        detectors.push(detector::load_for(part, expected).map_err(|error| in_file(place, error))?);
     }
     Ok(detectors)
+}
+
+/// Adds the file to the error of a detector, which knows only its own part.
+fn in_file(file: &str, error: ModelError) -> ModelError {
+    match error {
+        ModelError::Corrupt { place, what } => corrupt(file, format!("{place}: {what}")),
+        other => other,
+    }
 }
 
 fn corrupt(place: &str, what: impl ToString) -> ModelError {
@@ -177,7 +192,7 @@ impl Model {
             return Ok(Self::of_relations(header, relations));
         }
 
-        let detectors = load_detectors(&mut header.parts, sections.weights, place)?;
+        let detectors = load_detectors(&mut header, sections.weights, place)?;
         Ok(Self { header, detectors, relations: None })
     }
 

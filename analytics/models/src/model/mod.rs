@@ -233,7 +233,10 @@ impl Model {
     /// # Errors
     /// [`ModelError::WrongType`] with both sides.
     pub fn check_schema(&self, type_name: &str, fields: &[String]) -> Result<(), ModelError> {
-        if fields_hash(type_name, fields) == self.header.schema {
+        // The hash in a damaged file may be that of other fields than the detectors take.
+        if fields.len() == self.header.fields.len()
+            && fields_hash(type_name, fields) == self.header.schema
+        {
             return Ok(());
         }
         Err(ModelError::WrongType {

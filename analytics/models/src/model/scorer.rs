@@ -70,10 +70,13 @@ impl Scorer {
         )
     }
 
-    /// Continues a series with the calibration that a scorer of the same model gave.
+    /// Continues a series with the calibration that a scorer of the same model gave. A baseline for
+    /// another number of fields is ignored.
     pub fn restore(&mut self, series: &SeriesKey, calibration: Calibration) {
         for (memory, baseline) in self.memories.iter_mut().zip(calibration.0) {
-            if let Some(baseline) = baseline {
+            if let Some(baseline) = baseline
+                && baseline.fields() == self.model.header.fields.len()
+            {
                 memory.series.insert(series.clone(), baseline.into());
             }
         }

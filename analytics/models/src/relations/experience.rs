@@ -13,7 +13,7 @@ use tidewire_novelty::{KnownBands, Watch};
 use super::TimedRow;
 use super::calibration::Calibration;
 use super::candidate::MachineFit;
-use super::signals::Signal;
+use super::signals::{Signal, are_valid_for};
 
 /// The detector without training remembers no more rows than this.
 const MAX_KEPT_ROWS: usize = 4000;
@@ -72,6 +72,17 @@ impl Experience {
             rows: kept.iter().map(to_stored).collect(),
             fresh_for_ns: duration_ns / FRESH_PARTS,
         }
+    }
+
+    /// Whether all parts are for this many fields and tracks. Older files have no calibrations or
+    /// means.
+    pub fn is_valid_for(&self, fields: usize, tracks: usize) -> bool {
+        self.offsets.len() == tracks
+            && (self.calibrations.is_empty() || self.calibrations.len() == tracks)
+            && self.signals.as_ref().is_none_or(|signals| are_valid_for(signals, fields))
+            && (self.means.is_empty() || self.means.len() == fields)
+            && self.bands.keys().all(|field| *field < fields)
+            && self.rows.iter().all(|(_, values)| values.is_empty() || values.len() == fields)
     }
 
     /// Forgets the rows of outages, which the detector without training would otherwise learn as a

@@ -259,16 +259,13 @@ impl Relations {
     /// Whether all parts of the model are for this many fields. Those of a damaged file may not be.
     pub(crate) fn is_valid_for(&self, fields: usize) -> bool {
         let tracks = self.predictors.len() * fields;
-        let mut alignments = self.signals.iter().flat_map(|signal| signal.alignment);
-        let mut resized_signals = self.series.values().flat_map(|series| &series.signals);
         fields > 0
-            && self.signals.len() == fields
-            && alignments.all(|alignment| alignment.field < fields)
-            && resized_signals.all(|signals| signals.len() == fields)
+            && signals::are_valid_for(&self.signals, fields)
             && self.spreads.len() == fields
             && self.outages.is_none_or(|outages| outages.field < fields)
             && self.limits.len() == tracks
+            && (self.noise.is_empty() || self.noise.len() == tracks)
             && self.predictors.iter().all(|predictor| predictor.is_valid_for(fields))
-            && self.series.values().all(|series| series.offsets.len() == tracks)
+            && self.series.values().all(|series| series.is_valid_for(fields, tracks))
     }
 }

@@ -253,6 +253,12 @@ fn means_of_parts(values: &[f64], parts: usize) -> Vec<f64> {
     values.chunks_exact(values.len() / parts).map(mean).collect()
 }
 
+/// Whether the signals are those of this many fields, and refer to no other.
+pub fn are_valid_for(signals: &[Signal], fields: usize) -> bool {
+    let mut alignments = signals.iter().flat_map(|signal| signal.alignment);
+    signals.len() == fields && alignments.all(|alignment| alignment.field < fields)
+}
+
 /// The full circle of each field that is a direction.
 pub fn turns(signals: &[Signal]) -> Vec<Option<f64>> {
     signals.iter().map(|signal| signal.treatment.turn()).collect()
