@@ -3,6 +3,8 @@
 //! An input is the JSON header, a line feed and the weights. The target adds the lengths and the
 //! checksum, so that mutations get past them.
 
+use std::sync::Arc;
+
 use tidewire_models::{Model, Scorer};
 use tidewire_stream::{SeriesKey, Window};
 
@@ -14,6 +16,8 @@ const WEIGHT_BYTES: usize = size_of::<f32>();
 
 /// Larger windows would only slow the fuzzer down.
 const MAX_WINDOW_VALUES: usize = 10_000;
+/// One more than it takes to calibrate a series, so that the last is scored.
+const WINDOWS: usize = 25;
 
 /// A model that loads can be saved and loaded again. Its file is refused if it is cut or changed.
 pub fn round_trip(data: &[u8]) {
@@ -36,11 +40,17 @@ pub fn round_trip(data: &[u8]) {
 /// A model that loads gives scores or an error for data of the shape that its header states.
 pub fn score(data: &[u8]) {
     let Some(model) = load(&to_file(data)) else { return };
+    let model = Arc::new(model);
+    // A series of the training is scored at once, while another is calibrated first.
+    let trained = model.header().training.series.first().map_or("", String::as_str);
+    for series in [trained, "unseen"] {
+        bounded(data.len(), || score_series(&model, series));
+    }
+}
+
+fn score_series(model: &Arc<Model>, series: &str) {
     let header = model.header();
     let fields = header.fields.len();
-    // A series of the training is scored at once, while another would be calibrated first.
-    let series = header.training.series.first().map_or("", String::as_str);
-
     if let Some(relations) = model.relations() {
         let rows: Vec<_> = (0..50).map(|row| (row * 10_000_000, wave(row, fields))).collect();
         let alarms_per_day = 1.0;
@@ -60,9 +70,9 @@ pub fn score(data: &[u8]) {
         values: wave(0, values),
         unchanged: vec![1; fields],
     };
-    let mut scorer = Scorer::new(model.into());
+    let mut scorer = Scorer::new(model.clone());
     let _ = scorer.silence(&window.series, window.end);
-    for score in scorer.score(&[window]).unwrap_or_default().into_iter().flatten() {
+    for score in scorer.score(&vec![window; WINDOWS]).unwrap_or_default().into_iter().flatten() {
         assert!(score.leading().iter().all(|field| *field < fields), "{score:?}");
     }
 }

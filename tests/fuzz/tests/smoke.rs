@@ -167,8 +167,8 @@ fn model_files_come_back_or_are_refused() {
 }
 
 #[test]
-fn the_shipped_models_score_rows() {
-    run("model_scores", 0);
+fn models_that_load_can_score() {
+    run("model_scores", 2_000);
 }
 
 #[test]
