@@ -42,11 +42,8 @@ pub(super) enum ValueType {
 
 /// The types to which the arguments of the function `name` are cast. Options keep theirs.
 pub(super) fn coerce(name: &str, accepted: ValueType, types: &[DataType]) -> Result<Vec<DataType>> {
-    let (value, option_types) = match types {
-        [value, DataType::Timestamp(..) | DataType::Null, option_types @ ..] => {
-            (value, option_types)
-        }
-        _ => return usage_error(name),
+    let [value, DataType::Timestamp(..) | DataType::Null, option_types @ ..] = types else {
+        return usage_error(name);
     };
     let value = match value {
         value if accepted == ValueType::Any => value.clone(),

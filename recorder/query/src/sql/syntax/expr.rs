@@ -23,6 +23,7 @@ pub(super) fn check(expr: &mut Expr) -> Checked {
 }
 
 /// Returns what takes the node's place, if the planner would not execute it as it is.
+#[expect(clippy::too_many_lines, reason = "one flat match names every kind of expression")]
 fn translate(expr: &mut Expr) -> Checked<Option<Expr>> {
     match expr {
         Expr::Identifier(_)

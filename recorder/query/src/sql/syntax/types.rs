@@ -16,6 +16,7 @@ const MAX_REAL_PRECISION: u64 = 24;
 
 /// Checks a type, and removes the length of a string type, which the planner would ignore. The
 /// caller must [`truncate`] to it.
+#[expect(clippy::too_many_lines, reason = "one flat match names every data type")]
 pub(super) fn take_length(data_type: &mut DataType) -> Checked<Option<u64>> {
     use DataType as Type;
     match data_type {
