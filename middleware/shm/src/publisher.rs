@@ -96,9 +96,10 @@ pub(crate) struct PublisherPort {
     is_starved: bool,
 }
 
-// SAFETY: the publisher and the chunk share state with a non-atomic reference count. Both are owned
-// by this struct and never handed out, and every call takes it by value or `&mut`, so only one
-// thread at a time touches that state.
+// SAFETY: the publisher and its chunks share state with a non-atomic reference count. This struct
+// owns the publisher and the only chunk that outlives a call, and hands out neither, so all holders
+// of the count change threads together. It is not `Sync`, so calls through `&self` also come from
+// one thread at a time. The slices of `bytes` and `bytes_mut` are plain memory without that state.
 unsafe impl Send for PublisherPort {}
 
 #[derive(Clone, Copy, PartialEq, Eq)]

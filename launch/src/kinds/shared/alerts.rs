@@ -78,12 +78,16 @@ fn follows_a_leader(cluster: &View) -> bool {
 fn is_outside_coordinating_group(shards: &(dyn Shards + 'static)) -> bool {
     match shards.map() {
         Ok(Some(map)) => shards.own_group() != Some(map.coordinator()),
+        // The cluster has never had a second group.
         Ok(None) => false,
+        // This recorder has no map yet, or its group was removed. Neither says that the
+        // coordinating group has failed, so sending is left to that group.
         Err(_) => true,
     }
 }
 
-/// The errors in the file that a node's parameter `alerts` names.
+/// The errors in the file that a node's parameter `alerts` names. A file that cannot be read has
+/// none here: that is reported when the node starts.
 pub fn check_file(params: &ParamMap) -> Vec<Problem> {
     match params.get("alerts").and_then(Value::as_str).map(Rules::load) {
         Some(Err(RulesError::Invalid { problems })) => problems,

@@ -4,6 +4,32 @@
 //! in shared memory, and those of *remote* writers in the queue of [`IncomingSamples`]. Sibling
 //! modules add methods to [`ReaderCore`]: `take` merges the two, `monitor` runs the periodic
 //! checks, and `status` reports the statuses.
+//!
+//! # Lock order
+//!
+//! A thread that needs several of these locks takes them from the top down:
+//!
+//! 1. the state of the [`ReaderCache`], which fills itself by taking;
+//! 2. [`ReaderCore::state`], which a take holds;
+//! 3. the policy filters of [`IncomingSamples`];
+//! 4. its queue, or its liveliness tracker.
+//!
+//! Only [`ReaderCore::rematch`] takes `match_lock`, and it locks the liveliness tracker inside.
+//! A take releases `state` while it polls DDS, because that may call a listener which takes too.
+//!
+//! # Atomics
+//!
+//! The atomics of [`ReaderCore`] only choose a path. Samples are handed over under the locks.
+//!
+//! | field | raised by | reset by | read by |
+//! |---|---|---|---|
+//! | `takes_via_queue` | whoever leaves a change in the queue that must come first, or expects history | `update_take_path` | each take |
+//! | `empty_takes` | `poll_dds` | a take from the queue | `poll_dds` |
+//! | `polls_dds` | `rematch` | `rematch` | a take that finds nothing |
+//! | `was_emptied` | a take that finds nothing | `relieve_writers` | `relieve_writers` |
+//!
+//! `rematch` raises `takes_via_queue` without holding `state`. So that this is not overwritten,
+//! `update_take_path` resets the flag first, and looks for durability services afterwards.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -46,22 +72,33 @@ pub(crate) enum ReaderKind {
     Cached,
 }
 
+/// A reader, as the application's handles and the participant's threads share it.
 pub(crate) struct ReaderCore {
+    // The reader's identity.
     pub spec: EndpointSpec,
     pub(super) guid: Guid,
     pub participant: Arc<ParticipantCore>,
+
+    // What a take works on.
     pub(super) incoming: Arc<IncomingSamples>,
     /// The port of `state.shm`, for samples that outlive the lock.
     pub(super) port: Option<Arc<SubscriberPort>>,
+    /// A [`Latch`] is a mutex on a single flag.
     pub(super) state: Latch<TakeState>,
+    /// The samples taken so far. Only the holder of `state` may step it.
     pub(super) received: Counter,
+
+    // What follows from the QoS, and never changes.
     /// Whether the reader requests history.
     pub(super) durable: bool,
     /// Whether it has a deadline or a lease to monitor.
     pub(super) is_monitored: bool,
     /// Whether it requests a finite lease.
     pub(super) has_lease: bool,
+    /// Whether its history is KEEP_LAST.
     pub(super) keeps_last: bool,
+
+    // How a take reaches the two transports. The module comment says who writes the atomics.
     /// Whether takes must move shared-memory samples through the queue to keep their order. That is
     /// so while earlier ones are queued there, or history is expected.
     pub(super) takes_via_queue: AtomicBool,
@@ -71,10 +108,15 @@ pub(crate) struct ReaderCore {
     /// not push.
     pub(super) polls_dds: AtomicBool,
     pub(super) dds: Option<DdsReader>,
+
+    // Relief: a thread empties shared memory for a reader that is behind, so that writers go on.
     /// The local writers that this reader must not block when it is behind, if there are any.
     pub(super) spared: OnceLock<Spared>,
-    /// Whether a take has found nothing since the last check for such writers.
+    /// Whether a take has found nothing since that thread's last round, so that the reader is not
+    /// behind.
     pub(super) was_emptied: AtomicBool,
+
+    // Matches, statuses and optional features.
     /// Serialises match updates, so that an older result never overwrites a newer one.
     match_lock: Mutex<()>,
     pub(super) content: Option<Arc<ContentFilter>>,
@@ -318,6 +360,8 @@ impl ReaderCore {
             if let Some(found) = attempt()? {
                 return Ok(found);
             }
+            // The notifying thread also fires periodically, so a silent durability service needs no
+            // timer here.
             notified.await;
         }
     }
@@ -378,6 +422,7 @@ impl Drop for ReaderCore {
     fn drop(&mut self) {
         // Drop the listener's captures here, not on the transport thread that drops the sink.
         self.incoming.listener.set(None);
+        // Nobody will empty the queue now, so remote writers must not wait for room in it.
         self.incoming.stop_pressing();
         // Delete the history reader first. DDS must not delete one reader while it deletes another
         // whose queue owns the first.
