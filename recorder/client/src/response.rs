@@ -95,14 +95,14 @@ struct ErrorBody {
     /// Lines that were refused. The others are stored.
     refused: Option<u64>,
     #[serde(default)]
-    mistakes: Vec<ListedError>,
+    mistakes: Vec<Place>,
     #[serde(default)]
     measurements: Vec<String>,
 }
 
 /// Where in the request an error is, and what it is.
 #[derive(Deserialize)]
-struct ListedError {
+struct Place {
     line: Option<u64>,
     column: Option<u64>,
     /// The name of the field or other part of the point that is wrong.
@@ -202,8 +202,8 @@ impl ErrorBody {
     }
 }
 
-impl From<ListedError> for LineError {
-    fn from(ListedError { line, column, member, reason }: ListedError) -> Self {
+impl From<Place> for LineError {
+    fn from(Place { line, column, member, reason }: Place) -> Self {
         let reason = match (column, member) {
             (Some(column), _) => format!("column {column}: {reason}"),
             (None, Some(member)) => format!("`{member}`: {reason}"),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::link::Link;
 use super::ours::{BridgedSites, BridgedTopic};
-use super::{DURABLE, SiteTransport, SitesBench, payload};
+use super::{DURABLE, SitesBench, Way, payload};
 use crate::{BenchError, Figure};
 
 const LINK_BYTES_PER_SECOND: f64 = 1.25e6;

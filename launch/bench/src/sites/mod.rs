@@ -45,13 +45,13 @@ struct SitesBench<'a> {
 }
 
 /// A transport from one site to another.
-trait SiteTransport: Sync {
+trait Way: Sync {
     fn send(&self, payload: &[u8]) -> Result<(), BenchError>;
     /// Waits for the next sample.
     fn receive(&self) -> Result<(), BenchError>;
 }
 
-impl SiteTransport for Pair {
+impl Way for Pair {
     fn send(&self, payload: &[u8]) -> Result<(), BenchError> {
         self.put(payload).map_err(fail)
     }
@@ -100,7 +100,7 @@ fn compare_with_zenoh(
 
     let ours = BridgedSites::start(bench.program, bench.scratch, options, None)?;
     let theirs = Pair::start(free_port()?, TIMEOUT).map_err(fail)?;
-    let transports: [&dyn SiteTransport; 2] = [&ours.topic("bench")?, &theirs];
+    let transports: [&dyn Way; 2] = [&ours.topic("bench")?, &theirs];
     let payload = payload(size.bytes);
 
     let mut latencies = [Vec::new(), Vec::new()];
@@ -125,7 +125,7 @@ fn payload(bytes: usize) -> Vec<u8> {
 }
 
 /// Returns the median latency of samples that go one by one, in µs.
-fn one_way(transport: &dyn SiteTransport, payload: &[u8]) -> Result<f64, BenchError> {
+fn one_way(transport: &dyn Way, payload: &[u8]) -> Result<f64, BenchError> {
     let mut latencies = Vec::with_capacity(LATENCY_SAMPLES);
     for _ in 0..LATENCY_SAMPLES {
         std::thread::sleep(Duration::from_millis(1));
@@ -138,7 +138,7 @@ fn one_way(transport: &dyn SiteTransport, payload: &[u8]) -> Result<f64, BenchEr
 }
 
 /// Samples a second, until the last one has arrived.
-fn rate(transport: &dyn SiteTransport, payload: &[u8], count: usize) -> Result<f64, BenchError> {
+fn rate(transport: &dyn Way, payload: &[u8], count: usize) -> Result<f64, BenchError> {
     let begun = Instant::now();
     std::thread::scope(|scope| {
         let sending = scope.spawn(|| (0..count).try_for_each(|_| transport.send(payload)));

@@ -9,7 +9,7 @@ use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, WriteError, now_
 use tidewire_qos::Qos;
 
 use super::link::Link;
-use super::{CDR_HEADER, SiteTransport, TIMEOUT, fail, free_port};
+use super::{CDR_HEADER, TIMEOUT, Way, fail, free_port};
 use crate::{BenchError, disk};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
@@ -123,7 +123,7 @@ impl BridgedTopic {
     }
 }
 
-impl SiteTransport for BridgedTopic {
+impl Way for BridgedTopic {
     fn send(&self, payload: &[u8]) -> Result<(), BenchError> {
         let begun = Instant::now();
         loop {

@@ -7,7 +7,7 @@
 use rerun::{AsComponents, CoordinateFrame, EntityPath, RecordingStream, Scalars};
 use tidewire_idl::Value;
 
-use super::fields::MessageFields;
+use super::fields::Fields;
 use super::model::Skeleton;
 use super::{RobotTopic, child};
 use crate::ViewError;

@@ -7,7 +7,7 @@ use rerun::{Color, Points3D};
 use tidewire_idl::Value;
 
 use super::Canvas;
-use super::fields::MessageFields;
+use super::fields::Fields;
 
 // These are the values of `PointField.datatype`.
 const INT8: usize = 1;

@@ -5,7 +5,7 @@ use rerun::components::VideoCodec;
 use rerun::{EncodedImage, VideoStream};
 use tidewire_idl::Value;
 
-use super::fields::{MessageFields, frame_name};
+use super::fields::{Fields, frame_name};
 use super::{Canvas, depth, image};
 
 /// The types whose messages [`draw`] takes.

@@ -6,7 +6,7 @@
 use rerun::{EntityPath, StateChange, StateConfiguration, TextDocument, TextLog, TextLogLevel};
 use tidewire_idl::Value;
 
-use super::fields::{MessageFields, finite_number};
+use super::fields::{Fields, finite_number};
 use super::{Canvas, child};
 
 /// How a value of `DiagnosticStatus.level` is shown.

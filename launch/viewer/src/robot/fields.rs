@@ -6,7 +6,7 @@
 use rerun::Quaternion;
 use tidewire_idl::Value;
 
-pub trait MessageFields {
+pub trait Fields {
     fn number(&self, path: &str) -> Option<f64>;
     /// Reads an integer that is not negative: a length, an offset or a constant.
     fn unsigned(&self, path: &str) -> Option<usize>;
@@ -35,7 +35,7 @@ pub fn finite_number(text: &str) -> Option<f64> {
     text.parse().ok().filter(|number: &f64| number.is_finite())
 }
 
-impl MessageFields for Value {
+impl Fields for Value {
     fn number(&self, path: &str) -> Option<f64> {
         self.get(path)?.as_f64()
     }

@@ -7,7 +7,7 @@ use rerun::archetypes::TransformAxes3D;
 use rerun::{EntityPath, InstancePoses3D, LineStrips3D, Transform3D};
 use tidewire_idl::Value;
 
-use super::fields::{MessageFields, frame_name};
+use super::fields::{Fields, frame_name};
 use super::{Canvas, child, model};
 
 const FRAME_AXIS_LENGTH_M: f32 = 0.15;

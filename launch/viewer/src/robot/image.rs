@@ -11,7 +11,7 @@ use rerun::{CoordinateFrame, DepthImage, Image, Pinhole};
 use tidewire_idl::Value;
 
 use super::Canvas;
-use super::fields::MessageFields;
+use super::fields::Fields;
 
 /// The 3D view shows a camera's image this far in front of it.
 const IMAGE_PLANE_DISTANCE_M: f32 = 0.3;

@@ -9,7 +9,7 @@ use rerun::{
 };
 use tidewire_idl::Value;
 
-use super::fields::MessageFields;
+use super::fields::Fields;
 use super::geometry::instance_poses;
 use super::{Canvas, child};
 

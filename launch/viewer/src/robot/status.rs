@@ -5,7 +5,7 @@
 use rerun::{GeoPoints, Radius, TextLog, TextLogLevel};
 use tidewire_idl::Value;
 
-use super::fields::MessageFields;
+use super::fields::Fields;
 use super::{Canvas, model};
 
 // These are values of `NavSatStatus.status`. Those above `STATUS_FIX` are more precise fixes.

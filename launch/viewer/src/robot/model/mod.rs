@@ -15,7 +15,7 @@ use rerun::{
 };
 use tidewire_idl::Value;
 
-use super::fields::MessageFields;
+use super::fields::Fields;
 use super::{Canvas, child};
 use meshes::{MeshError, MeshReader};
 pub use skeleton::Skeletons;

@@ -10,7 +10,7 @@ use rerun::{EntityPath, Transform3D};
 use tidewire_idl::Value;
 
 use super::urdf::{Joint, Pose};
-use crate::robot::fields::MessageFields;
+use crate::robot::fields::Fields;
 use crate::robot::geometry::FrameEdge;
 use crate::robot::{Canvas, child};
 
