@@ -47,6 +47,14 @@ pub(crate) enum UsedAs {
     Filter,
 }
 
+/// Whether every row evaluates a part of a formula.
+#[derive(Clone, Copy, PartialEq)]
+enum Reached {
+    Always,
+    /// The part is within a branch of `if`, or follows an operand of `and` or `or`.
+    Conditionally,
+}
+
 pub(crate) struct FormulaSize {
     pub nodes: usize,
     pub depth: usize,
@@ -98,10 +106,25 @@ impl Formula {
         known: &dyn Fn(&str) -> Option<Self>,
         used_as: UsedAs,
     ) -> Result<Self, EvalError> {
-        let specialize = |operand: &Self| operand.specialize(known, UsedAs::Value).map(Box::new);
+        self.specialize_part(known, used_as, Reached::Always)
+    }
+
+    fn specialize_part(
+        &self,
+        known: &dyn Fn(&str) -> Option<Self>,
+        used_as: UsedAs,
+        reached: Reached,
+    ) -> Result<Self, EvalError> {
+        let specialize =
+            |operand: &Self| operand.specialize_part(known, UsedAs::Value, reached).map(Box::new);
         // Only `and` and `or` pass on that they are used as a filter.
         let specialize_all = |operands: &[Self]| -> Result<Vec<Self>, EvalError> {
-            operands.iter().map(|operand| operand.specialize(known, used_as)).collect()
+            let mut specialized = Vec::with_capacity(operands.len());
+            for (index, operand) in operands.iter().enumerate() {
+                let reached = if index == 0 { reached } else { Reached::Conditionally };
+                specialized.push(operand.specialize_part(known, used_as, reached)?);
+            }
+            Ok(specialized)
         };
 
         let formula = match self {
@@ -130,15 +153,19 @@ impl Formula {
                 let [test, then, otherwise] = &**operands;
                 Self::If(Box::new([
                     *specialize(test)?,
-                    *specialize(then)?,
-                    *specialize(otherwise)?,
+                    then.specialize_part(known, UsedAs::Value, Reached::Conditionally)?,
+                    otherwise.specialize_part(known, UsedAs::Value, Reached::Conditionally)?,
                 ]))
             }
         };
 
         if formula.operands().into_iter().all(Self::is_constant) {
             // No column is read, so any table will do.
-            return formula.evaluate(&Table::default(), 0).map(Self::Value);
+            return match formula.evaluate(&Table::default(), 0) {
+                // It stays as it is, and fails only if a row gets to it.
+                Err(_) if reached == Reached::Conditionally => Ok(formula),
+                folded => folded.map(Self::Value),
+            };
         }
         Ok(formula)
     }
@@ -260,4 +287,34 @@ fn simplify_filter(mut operands: Vec<Formula>, is_or: bool) -> Formula {
 
 fn wrong_type(value: &Value, complaint: &str) -> EvalError {
     EvalError::new(format!("{} {complaint}", describe(value)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `int(v: "none")`, which fails.
+    fn invalid_conversion() -> Formula {
+        Formula::Convert(ColumnKind::Long, Box::new(Formula::Value(Value::Text("none".into()))))
+    }
+
+    fn value_of(formula: &Formula) -> Option<Value> {
+        let table = Table::default();
+        formula.bind(&table, UsedAs::Value).and_then(|bound| bound.evaluate(&table, 0)).ok()
+    }
+
+    #[test]
+    fn a_branch_fails_only_if_it_is_taken() {
+        for (is_taken, expected) in [(false, Some(Value::Boolean(true))), (true, None)] {
+            let parts = [Formula::boolean(is_taken), invalid_conversion(), Formula::boolean(true)];
+            assert_eq!(value_of(&Formula::If(Box::new(parts))), expected);
+        }
+    }
+
+    #[test]
+    fn an_operand_fails_only_if_it_is_reached() {
+        let operands = vec![Formula::boolean(true), invalid_conversion()];
+        assert_eq!(value_of(&Formula::Or(operands.clone())), Some(Value::Boolean(true)));
+        assert_eq!(value_of(&Formula::And(operands)), None);
+    }
 }
