@@ -213,7 +213,7 @@ fn a_bad_record_in_the_middle_is_reported_and_what_follows_survives() {
 }
 
 #[test]
-fn garbage_journals_and_lost_journals_do_not_reuse_seqs() {
+fn a_lost_journal_does_not_reuse_seqs() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), lazy()).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("raw", "Raw")).unwrap();
