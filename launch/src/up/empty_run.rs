@@ -38,7 +38,9 @@ pub fn explain(supervisor: &Supervisor, ended: &BTreeSet<String>) -> Vec<String>
         let name = &source.plan.name;
         let has_ended = ended.contains(name);
         lines.push(format!("{name} {}.", fate(source, has_ended)));
-        if !recorders.is_empty() && source.was_ever_ready && !source.is_broken() {
+        // A short program can end before the supervisor has seen it ready.
+        let has_run = source.was_ever_ready || has_ended;
+        if !recorders.is_empty() && has_run && !source.is_broken() {
             let cause = likely_cause(source, has_ended, &recorders);
             lines.extend(cause.map(|cause| format!("  {cause}")));
         }
