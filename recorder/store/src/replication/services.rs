@@ -15,7 +15,7 @@ use super::membership::{ClusterCondition, Member, MembershipError, OnPeerDown};
 use super::placement::{Placement, PlacementChange};
 use super::replica_volumes::ReplicaVolumes;
 
-/// What a store, and whoever reads it, needs from a cluster.
+/// The services of a cluster that a store and its readers need.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Replication {

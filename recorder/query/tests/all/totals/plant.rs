@@ -10,7 +10,7 @@ use tidewire_store::Value;
 
 use crate::common::Random;
 
-/// For how long the machines run.
+/// The machines run for this long.
 pub const SECONDS: i64 = 3600;
 /// The meter has 16 bits, and rolls over at this value.
 const ROLLOVER: f64 = 65_536.0;
