@@ -18,8 +18,8 @@ use crate::run::{Run, Span};
 use crate::schema::Column;
 use crate::series::Series;
 use crate::stream::{
-    DecodeError, Streams, TIME_UNITS, put_flags, put_quick, put_quick_floats, put_quick_texts,
-    put_table_name, signed_bits,
+    DecodeError, Streams, TIME_UNITS, put_flags, put_integer, put_quick, put_quick_floats,
+    put_quick_texts, put_table_name, signed_bits,
 };
 
 /// The most bytes that one byte of a batch may decode to. It bounds what a damaged count allocates.
@@ -30,11 +30,15 @@ const MIN_DECODE_LIMIT: usize = 1 << 30;
 /// This bit is set beside a column's kind if validity flags precede its values.
 const HAS_NULLS: i64 = 1 << 8;
 
+/// A column of numbers takes so many bytes for its kind and its headers, and usually at least one
+/// more for each row.
+const COLUMN_HEADER_BYTES: usize = 44;
+
 const BAD_SPANS: DecodeError = "the series of a batch do not fit its rows";
 
 /// Writes the rows of some tables.
 pub fn put(out: &mut Vec<u8>, runs: &[(Arc<Table>, Run)]) {
-    put_quick(out, &[runs.len() as i64], &[]);
+    put_integer(out, runs.len() as i64);
     for (table, run) in runs {
         put_run(out, table, run);
     }
@@ -64,6 +68,7 @@ fn put_run(out: &mut Vec<u8>, table: &Table, run: &Run) {
 
     let columns = run.columns.iter().map(|(number, _)| &schema.columns()[*number as usize]);
     put_quick_texts(out, columns.map(|column| &*column.name));
+    out.reserve(run.columns.len() * (COLUMN_HEADER_BYTES + run.len()));
     for (_, cells) in &run.columns {
         put_cells(out, cells);
     }
@@ -76,7 +81,7 @@ fn tag_values<'a>(series: &'a Series, run: &Run, tag: usize) -> impl Iterator<It
 
 fn put_cells(out: &mut Vec<u8>, cells: &Cells) {
     let null_flag = if cells.valid.is_some() { HAS_NULLS } else { 0 };
-    put_quick(out, &[cells.kind() as i64 | null_flag], &[]);
+    put_integer(out, cells.kind() as i64 | null_flag);
     if let Some(valid) = &cells.valid {
         put_flags(out, valid);
     }

@@ -22,6 +22,12 @@ const PACKED_HEADER_BYTES: usize = 17;
 /// The codec for floats is guessed from this many, and then checked against all.
 const PROBED_FLOATS: usize = 64;
 
+/// For a column of up to so many values, an allocation costs more than packing them.
+const MAX_SHORT_COLUMN: usize = 16;
+
+/// Such a column of decimals fits into so many bytes, with its headers.
+const SHORT_BODY_BYTES: usize = 96;
+
 /// A byte of LZ4 decodes to at most this many.
 const MAX_LZ4_RATIO: usize = 255;
 
@@ -39,17 +45,39 @@ pub fn put_quick(out: &mut Vec<u8>, values: &[i64], units: &[i64]) {
 
 /// Writes floats: packed if they are whole or have few decimals, and else uncompressed.
 pub fn put_quick_floats(out: &mut Vec<u8>, values: &[f64]) {
-    // Most columns with fractions have one among the first values.
-    if values.iter().take(PROBED_FLOATS).all(is_whole) && values.iter().all(is_whole) {
-        let integers: Vec<i64> = values.iter().map(|value| *value as i64).collect();
-        if put_packed(out, WHOLE, &integers, &[]) {
-            return;
-        }
-    } else if put_decimals(out, values) {
-        return;
+    let is_packed = if values.iter().all(is_whole) {
+        put_whole(out, values)
+    } else {
+        put_decimals(out, values)
+    };
+    if !is_packed {
+        put_header(out, PLAIN, size_of_val(values));
+        out.extend(values.iter().flat_map(|value| value.to_le_bytes()));
     }
-    let bytes: Vec<u8> = values.iter().flat_map(|value| value.to_le_bytes()).collect();
-    put_stream(out, PLAIN, &bytes);
+}
+
+/// Writes whole numbers as integers. Returns `false` if that saves nothing.
+fn put_whole(out: &mut Vec<u8>, values: &[f64]) -> bool {
+    with_integers(values, |value| value as i64, |integers| put_packed(out, WHOLE, integers, &[]))
+}
+
+/// Calls `work` with the converted values. A wide batch has thousands of short columns, so those
+/// are converted on the stack.
+#[inline]
+fn with_integers<T>(
+    values: &[f64],
+    convert: impl Fn(f64) -> i64,
+    work: impl FnOnce(&[i64]) -> T,
+) -> T {
+    if values.len() > MAX_SHORT_COLUMN {
+        let integers: Vec<i64> = values.iter().map(|value| convert(*value)).collect();
+        return work(&integers);
+    }
+    let mut integers = [0; MAX_SHORT_COLUMN];
+    for (integer, value) in integers.iter_mut().zip(values) {
+        *integer = convert(*value);
+    }
+    work(&integers[..values.len()])
 }
 
 /// Writes short decimals as scaled integers. Returns `false` if they are not, or if that saves
@@ -59,24 +87,27 @@ fn put_decimals(out: &mut Vec<u8>, values: &[f64]) -> bool {
     let Some(digits) = fewest_decimals(probe) else { return false };
     let scale = POWERS_OF_TEN[digits];
     // The cast truncates, so adding a half away from zero rounds.
-    let integers: Vec<i64> =
-        values.iter().map(|value| (value * scale + 0.5_f64.copysign(*value)) as i64).collect();
+    let scaled = |value: f64| (value * scale + 0.5_f64.copysign(value)) as i64;
 
-    // Every value must come back bit for bit. Without an early exit, the loop can be vectorised.
+    let mut body = Vec::with_capacity(SHORT_BODY_BYTES);
+    body.push(digits as u8);
+    let is_packed = with_integers(values, scaled, |integers| {
+        are_exact(values, integers, scale) && put_packed(&mut body, PACKED, integers, &[])
+    });
+    if is_packed {
+        put_stream(out, DECIMAL, &body);
+    }
+    is_packed
+}
+
+/// Whether every value comes back bit for bit from its scaled integer.
+fn are_exact(values: &[f64], integers: &[i64], scale: f64) -> bool {
+    // Without an early exit, the loop can be vectorised.
     let mut differing_bits = 0;
-    for (value, integer) in values.iter().zip(&integers) {
+    for (value, integer) in values.iter().zip(integers) {
         differing_bits |= (*integer as f64 / scale).to_bits() ^ value.to_bits();
     }
-    if differing_bits != 0 {
-        return false;
-    }
-
-    let mut body = vec![digits as u8];
-    if !put_packed(&mut body, PACKED, &integers, &[]) {
-        return false;
-    }
-    put_stream(out, DECIMAL, &body);
-    true
+    differing_bits == 0
 }
 
 /// The first of `units` that divides the distance of each value from `base`, or else 1.
@@ -112,9 +143,7 @@ fn put_packed(out: &mut Vec<u8>, codec: u8, values: &[i64], units: &[i64]) -> bo
     };
 
     put_header(out, codec, PACKED_HEADER_BYTES + values.len() * usize::from(width));
-    out.extend_from_slice(&min.to_le_bytes());
-    out.extend_from_slice(&unit.to_le_bytes());
-    out.push(width);
+    out.extend_from_slice(&packed_header(min, unit, width));
 
     let offset_of = |value: &i64| {
         let distance = value.wrapping_sub(min) as u64;
@@ -128,6 +157,21 @@ fn put_packed(out: &mut Vec<u8>, codec: u8, values: &[i64], units: &[i64]) -> bo
         _ => {}
     }
     true
+}
+
+#[inline]
+fn packed_header(base: i64, unit: u64, width: u8) -> [u8; PACKED_HEADER_BYTES] {
+    let mut header = [0; PACKED_HEADER_BYTES];
+    header[..8].copy_from_slice(&base.to_le_bytes());
+    header[8..16].copy_from_slice(&unit.to_le_bytes());
+    header[16] = width;
+    header
+}
+
+/// Writes the same as [`put_quick`] does for one integer, without looking for its range.
+#[inline]
+pub(crate) fn put_integer(out: &mut Vec<u8>, value: i64) {
+    put_stream(out, PACKED, &packed_header(value, 1, 0));
 }
 
 /// Writes times that are all one step apart; `false` if they are not.

@@ -18,7 +18,7 @@ mod numbers;
 pub use bytes::{put_octets, put_texts, put_texts_uncompressed};
 pub use compact::{put_floats, put_integers};
 pub use excerpt::{Frame, put_excerpts};
-pub(crate) use fast::{TIME_UNITS, put_table_name, signed_bits};
+pub(crate) use fast::{TIME_UNITS, put_integer, put_table_name, signed_bits};
 pub use fast::{put_flags, put_quick, put_quick_floats, put_quick_texts, put_steps};
 pub use numbers::{Num, put_numbers, put_plain};
 
@@ -53,6 +53,7 @@ fn put_header(out: &mut Vec<u8>, codec: u8, body_len: usize) {
     out.extend_from_slice(&(body_len as u32).to_le_bytes());
 }
 
+#[inline]
 fn put_stream(out: &mut Vec<u8>, codec: u8, body: &[u8]) {
     put_header(out, codec, body.len());
     out.extend_from_slice(body);
