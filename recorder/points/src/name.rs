@@ -21,23 +21,20 @@ pub struct WrittenName {
 }
 
 impl WrittenName {
+    #[inline]
     pub fn new(text: &[u8]) -> Self {
-        let mut padded = [0; WORD_BYTES];
-        let mut bytes = text;
-        let mut mask = u64::MAX;
-        if text.len() < WORD_BYTES {
-            padded[..text.len()].copy_from_slice(text);
-            bytes = &padded;
-            mask = (1 << (8 * text.len())) - 1;
-        }
-
-        let last_word_start = bytes.len() - WORD_BYTES;
+        let len = text.len();
+        let Some(last_word_start) = len.checked_sub(WORD_BYTES) else {
+            let word = text.iter().rev().fold(0, |word, byte| (word << 8) | u64::from(*byte));
+            let mask = (1 << (8 * len)) - 1;
+            return Self { len, first_word: word, last_word: word, middle: Box::default(), mask };
+        };
         Self {
-            len: text.len(),
-            first_word: read_word(bytes).unwrap_or(0),
-            last_word: read_word(&bytes[last_word_start..]).unwrap_or(0),
-            middle: bytes.get(WORD_BYTES..last_word_start).unwrap_or_default().into(),
-            mask,
+            len,
+            first_word: read_word(text).unwrap_or(0),
+            last_word: read_word(&text[last_word_start..]).unwrap_or(0),
+            middle: text.get(WORD_BYTES..last_word_start).unwrap_or_default().into(),
+            mask: u64::MAX,
         }
     }
 

@@ -12,10 +12,11 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 use tidewire_text::Decimal;
 
+use crate::batch_schema::{BatchSchema, ColumnRef};
 use crate::cells::{Kind, Value};
 use crate::decimal::{DecimalOverflow, DecimalType, PendingDecimals};
 use crate::name::TableName;
-use crate::pending::PendingColumn;
+use crate::pending::{PendingCells, PendingColumn};
 use crate::registry::{Registry, Table};
 use crate::run::{Run, SortedRuns, UnsortedRows};
 use crate::schema::Column;
@@ -23,6 +24,13 @@ use crate::watch::TableFilter;
 
 /// With more tables than this, a hash lookup is faster than a linear search.
 const MAX_LINEAR_SEARCH: usize = 16;
+
+/// From so many columns on, a batch reserves room for the rest of its table's columns.
+const MANY_COLUMNS: usize = 256;
+
+/// It reserves room for at most so many times the columns that it has, so that its memory stays in
+/// proportion to the request.
+const MAX_COLUMN_GROWTH: usize = 8;
 
 /// Rows of any tables that are written atomically.
 ///
@@ -73,8 +81,8 @@ pub struct Rows {
     pub(crate) columns: Vec<PendingColumn>,
     /// Decimals wait here until all rows are in, because their values determine their column.
     decimals: Vec<PendingDecimals>,
-    /// The index in `columns` of each column number of the schema.
-    column_indices: Vec<Option<u32>>,
+    /// The name and the kind of each of `columns`.
+    pub(crate) schema: BatchSchema,
     /// The index of the column that was requested last, from which the next request is guessed.
     last_requested: usize,
 }
@@ -280,7 +288,7 @@ impl Rows {
             times: Vec::new(),
             columns: Vec::new(),
             decimals: Vec::new(),
-            column_indices: Vec::new(),
+            schema: BatchSchema::default(),
             last_requested: 0,
         }
     }
@@ -307,11 +315,17 @@ impl Rows {
     pub fn column(&mut self, name: &str, kind: Kind) -> usize {
         // Callers usually request the columns in the same order for each row.
         for index in [self.last_requested + 1, 0] {
-            let column = self.columns.get(index).map(|pending| &pending.column);
+            let column = (index < self.schema.len()).then(|| self.schema.column(index));
             if column.is_some_and(|column| *column.name == *name && column.kind == kind) {
                 self.last_requested = index;
                 return index;
             }
+        }
+
+        if let Some((number, next_kind)) = self.next_in_snapshot(name)
+            && next_kind == kind
+        {
+            return self.find_or_add_column(number, ColumnRef::InSnapshot(number));
         }
 
         let schema = self.table.schema.read();
@@ -323,41 +337,71 @@ impl Rows {
         // Adding a column takes the write lock.
         drop(schema);
         let number = known.unwrap_or_else(|| self.table.column(&column));
-        self.find_or_add_column(column, number)
+        self.find_or_add_column(number, ColumnRef::Owned(column))
     }
 
     /// The index and the kind of a column with this name, if the table has one. Unlike
     /// [`Rows::column`], it never changes the schema.
     #[doc(hidden)]
     pub fn existing_column(&mut self, name: &str) -> Option<(usize, Kind)> {
+        if let Some((number, kind)) = self.next_in_snapshot(name) {
+            return Some((self.find_or_add_column(number, ColumnRef::InSnapshot(number)), kind));
+        }
+
         let schema = self.table.schema.read();
-        // Fields usually come in the order in which they were created, which saves the lookup.
-        let next = self.columns.last().map_or(0, |last| last.number + 1);
+        let next = self.next_number();
         let is_next =
             schema.columns().get(next as usize).is_some_and(|column| *column.name == *name);
         let number = if is_next { next } else { schema.first_named(name)? };
         let column = schema.columns()[number as usize].clone();
         drop(schema);
         let kind = column.kind;
-        Some((self.find_or_add_column(column, number), kind))
+        Some((self.find_or_add_column(number, ColumnRef::Owned(column)), kind))
+    }
+
+    /// The column that the batch will probably add next. Fields usually come in the order in which
+    /// they were created, and a right guess saves a lookup.
+    fn next_number(&self) -> u32 {
+        self.columns.last().map_or(0, |last| last.number + 1)
+    }
+
+    /// The number and the kind of that column, if a wide batch's snapshot has it under this name.
+    #[inline]
+    fn next_in_snapshot(&self, name: &str) -> Option<(u32, Kind)> {
+        let number = self.next_number();
+        let column = self.schema.snapshot().get(number as usize)?;
+        (*column.name == *name).then_some((number, column.kind))
     }
 
     /// The index of the schema's column `number`, which is added to the batch if it is missing.
-    fn find_or_add_column(&mut self, column: Column, number: u32) -> usize {
-        if self.column_indices.len() <= number as usize {
-            self.column_indices.resize((number as usize + 1).next_power_of_two(), None);
-        }
-        let index = match self.column_indices[number as usize] {
-            Some(index) => index as usize,
-            None => {
-                let index = self.columns.len();
-                self.columns.push(PendingColumn::new(column, number));
-                self.column_indices[number as usize] = Some(index as u32);
-                index
-            }
+    fn find_or_add_column(&mut self, number: u32, column: ColumnRef) -> usize {
+        self.last_requested = match self.schema.index_of(number) {
+            Some(index) => index,
+            None => self.add_column(number, column),
         };
-        self.last_requested = index;
+        self.last_requested
+    }
+
+    fn add_column(&mut self, number: u32, column: ColumnRef) -> usize {
+        let index = self.schema.push(number, column);
+        if index >= MANY_COLUMNS && index == self.columns.capacity() {
+            self.prepare_for_more_columns();
+        }
+        let cells = PendingCells::new(self.schema.column(index).kind);
+        self.columns.push(PendingColumn { number, cells });
         index
+    }
+
+    /// A batch that has many of its table's columns will probably use the others too. Making room
+    /// for them by doubling would copy megabytes.
+    #[cold]
+    fn prepare_for_more_columns(&mut self) {
+        self.schema.take_snapshot(&self.table.schema.read());
+        let used = self.columns.len();
+        let unused = self.schema.snapshot().len().saturating_sub(used);
+        let expected = unused.min(MAX_COLUMN_GROWTH * used);
+        self.columns.reserve(expected);
+        self.schema.reserve(expected);
     }
 
     /// The index of a decimal field, for [`Rows::set_decimal`]. The type `ty` is widened as far as
@@ -397,7 +441,7 @@ impl Rows {
 
     /// The columns so far, by index.
     pub fn columns(&self) -> impl ExactSizeIterator<Item = &Column> {
-        self.columns.iter().map(|pending| &pending.column)
+        (0..self.schema.len()).map(|index| self.schema.column(index))
     }
 
     /// Sets a value of the current row, replacing an earlier one. It must be of the column's kind.
@@ -432,18 +476,19 @@ impl Rows {
         // A row that was begun but not ended does not count.
         self.cancel();
         self.finish_decimals();
-        self.columns.retain(|column| !column.cells.is_empty());
-        self.columns.sort_unstable_by_key(|column| column.number);
+        let arrival_number = match self.schema.arrival_index() {
+            Some(index) if self.table.is_events() => Some(self.columns[index].number),
+            _ => None,
+        };
+
+        let filled = self.columns.into_iter().filter(|pending| !pending.cells.is_empty());
+        let mut columns: Vec<_> = filled.map(|pending| (pending.number, pending.cells)).collect();
+        columns.sort_unstable_by_key(|(number, _)| *number);
+        let arrival_index = arrival_number
+            .and_then(|arrival| columns.iter().position(|(number, _)| *number == arrival));
 
         let field_of_columns = || self.table.schema.read().field_of_columns();
-        let arrival_index = if self.table.is_events() {
-            self.columns.iter().position(|pending| pending.column.is_arrival())
-        } else {
-            None
-        };
-        let columns = self.columns.into_iter().map(|pending| (pending.number, pending.cells));
-        let rows =
-            UnsortedRows { series: self.series, times: self.times, columns: columns.collect() };
+        let rows = UnsortedRows { series: self.series, times: self.times, columns };
         rows.sorted(arrival_index, field_of_columns)
     }
 }

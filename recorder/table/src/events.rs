@@ -100,9 +100,8 @@ impl Batch {
 impl Rows {
     /// Whether the rows have arrival numbers.
     pub fn is_numbered(&self) -> bool {
-        self.columns
-            .iter()
-            .any(|pending| pending.column.is_arrival() && pending.cells.end() == self.times.len())
+        let arrivals = self.schema.arrival_index().map(|index| &self.columns[index]);
+        arrivals.is_some_and(|arrivals| arrivals.cells.end() == self.times.len())
     }
 
     /// Sets the arrival number of each row, which makes the table an event table.

@@ -23,6 +23,7 @@
 //!   within a process, so the journal and the files store names.
 
 mod batch;
+mod batch_schema;
 mod cells;
 mod decimal;
 mod error;

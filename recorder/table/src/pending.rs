@@ -8,7 +8,6 @@ use std::ops::Range;
 use smallvec::SmallVec;
 
 use crate::cells::{Cells, Kind, Value, Values};
-use crate::schema::Column;
 
 /// A sparse column starts with room for this many cells. Growing it would cost more than reading
 /// its few values.
@@ -17,7 +16,6 @@ const FIRST_SPARSE_CAPACITY: usize = 8;
 /// A column of a batch.
 #[derive(Debug)]
 pub(crate) struct PendingColumn {
-    pub column: Column,
     /// The column's number in the schema.
     pub number: u32,
     pub cells: PendingCells,
@@ -42,13 +40,6 @@ pub(crate) struct ValuePosition {
     pub row: usize,
     /// The value's index among the column's cells.
     pub cell: usize,
-}
-
-impl PendingColumn {
-    pub fn new(column: Column, number: u32) -> Self {
-        let cells = PendingCells::new(column.kind);
-        Self { column, number, cells }
-    }
 }
 
 impl From<Cells> for PendingCells {
@@ -93,6 +84,13 @@ impl PendingCells {
             let row = self.rows.get(cell).map_or(cell, |row| *row as usize);
             ValuePosition { row, cell }
         })
+    }
+
+    /// Whether both are sparse and have their values in the same rows. That is usual for neighbours,
+    /// which come from the same points, so work on their rows need not be repeated.
+    pub fn has_same_rows(&self, other: &Self) -> bool {
+        let lists_its_values = |pending: &Self| pending.is_sparse && pending.cells.valid.is_none();
+        lists_its_values(self) && lists_its_values(other) && self.rows.iter().eq(&other.rows)
     }
 
     pub fn get(&self, row: usize) -> Option<Value<'_>> {
@@ -169,10 +167,13 @@ impl PendingCells {
         &mut self.cells
     }
 
-    /// The values of these cells, and a NULL for each `None`.
-    pub fn into_picked(self, cells: &[Option<u32>]) -> Cells {
-        let all_in_order = (0..self.cells.len() as u32).map(Some);
-        if all_in_order.eq(cells.iter().copied()) { self.cells } else { self.cells.pick(cells) }
+    /// Whether these are all of its cells, in their order.
+    pub fn are_all_cells(&self, cells: &[Option<u32>]) -> bool {
+        (0..self.cells.len() as u32).map(Some).eq(cells.iter().copied())
+    }
+
+    pub fn into_stored(self) -> Cells {
+        self.cells
     }
 
     /// Returns one cell for each of `row_count` rows.

@@ -26,7 +26,8 @@ pub struct Column {
 /// All columns that a table ever had, in order of creation.
 #[derive(Clone, Debug, Default)]
 pub struct Schema {
-    columns: Vec<Column>,
+    /// Wide batches share this list while they are written.
+    columns: Arc<Vec<Column>>,
     /// The columns of each name, ascending. They differ in their kind.
     columns_by_name: HashMap<Arc<str>, SmallVec<[u32; 2]>>,
     /// The column of arrival numbers, in an event table.
@@ -69,6 +70,11 @@ impl Schema {
         &self.columns
     }
 
+    /// The columns so far, for use without the schema's lock.
+    pub(crate) fn shared_columns(&self) -> Arc<Vec<Column>> {
+        self.columns.clone()
+    }
+
     /// The number of a column, if it is there.
     pub fn find(&self, column: &Column) -> Option<u32> {
         self.number_of(&column.name, column.kind)
@@ -90,7 +96,7 @@ impl Schema {
             return number;
         }
         let number = self.columns.len() as u32;
-        self.columns.push(column.clone());
+        Arc::make_mut(&mut self.columns).push(column.clone());
         self.columns_by_name.entry(column.name.clone()).or_default().push(number);
         self.field_of_columns = OnceLock::new();
         if column.is_arrival() {
@@ -179,7 +185,7 @@ impl Schema {
         // The first family of a name keeps that name. Each further family gets a suffix.
         let mut first_fields: HashMap<&str, usize> = HashMap::new();
         let mut suffixed_fields: HashMap<(&str, Kind), usize> = HashMap::new();
-        for (number, column) in (0..).zip(&self.columns) {
+        for (number, column) in (0..).zip(self.columns()) {
             if column.is_arrival() {
                 continue;
             }

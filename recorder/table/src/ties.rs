@@ -55,10 +55,13 @@ impl Rows {
     }
 
     /// Calls `visit` with the rows that have a value, ascending: once for each column, and then
-    /// once for each field that is stored in several columns.
+    /// once for each field that is stored in several columns. It may skip repetitions of a list.
     fn for_rows_of_each_field(&self, mut visit: impl FnMut(&[usize])) {
         let mut rows = Vec::new();
-        for column in 0..self.columns.len() {
+        for (column, pending) in self.columns.iter().enumerate() {
+            if column > 0 && pending.cells.has_same_rows(&self.columns[column - 1].cells) {
+                continue;
+            }
             rows.clear();
             rows.extend(self.ended_rows_with(column));
             visit(&rows);

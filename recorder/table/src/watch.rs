@@ -87,13 +87,14 @@ impl Rows {
     pub fn into_columns(mut self) -> Columns {
         self.cancel();
         self.finish_decimals();
-        let Self { table, series, times, columns, .. } = self;
-        let columns = columns
-            .into_iter()
-            .filter(|pending| !pending.cells.is_empty())
-            .map(|pending| (pending.column, pending.cells.into_dense(times.len())))
-            .collect();
-        Columns { table, series, times, columns }
+        let mut columns = Vec::with_capacity(self.columns.len());
+        for (index, pending) in self.columns.into_iter().enumerate() {
+            if !pending.cells.is_empty() {
+                let column = self.schema.column(index).clone();
+                columns.push((column, pending.cells.into_dense(self.times.len())));
+            }
+        }
+        Columns { table: self.table, series: self.series, times: self.times, columns }
     }
 
     /// Appends whole columns, each with one cell for each row. `series` are numbers from

@@ -19,7 +19,7 @@ pub struct LineShape {
     /// name with several types maps to the one that the lines had last.
     field_by_name: HashMap<Box<[u8]>, usize>,
     /// Indices into `fields`, by the index of the column.
-    field_of_column: Vec<Option<usize>>,
+    field_of_column: Vec<Option<u32>>,
 }
 
 #[derive(Debug)]
@@ -60,15 +60,14 @@ impl LineShape {
         if self.field_of_column.len() <= column {
             self.field_of_column.resize((column + 1).next_power_of_two(), None);
         }
-        *self.field_of_column[column].get_or_insert_with(|| {
-            self.fields.push(LineField {
-                name: WrittenName::new(name),
-                column,
-                kind,
-                last_line: 0,
-            });
-            self.fields.len() - 1
-        })
+        if let Some(field) = self.field_of_column[column] {
+            return field as usize;
+        }
+
+        let field = self.fields.len();
+        self.fields.push(LineField { name: WrittenName::new(name), column, kind, last_line: 0 });
+        self.field_of_column[column] = Some(field as u32);
+        field
     }
 
     /// Returns rows times columns. This includes the nulls that a new column adds to earlier rows.

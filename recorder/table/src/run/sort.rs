@@ -49,7 +49,8 @@ impl UnsortedRows {
 
     /// Whether its values would be sparse in so many rows.
     fn is_sparse_in(&self, rows: usize) -> bool {
-        if self.columns.len() <= MAX_DENSE_COLUMNS {
+        // Each column has a value, so a few rows are as dense as a few columns are.
+        if self.columns.len().min(rows) <= MAX_DENSE_COLUMNS {
             return false;
         }
         let values = self.columns.iter().map(|(_, cells)| cells.value_count()).sum();
@@ -149,13 +150,29 @@ impl RowMerge {
         let shared = SharedFields::new(self, &columns, field_of_columns);
         let mut merged = Vec::with_capacity(columns.len());
         let mut cell_of_target = vec![None; self.target_count];
-        for (number, cells) in columns {
-            cell_of_target.fill(None);
-            self.for_each_value(number, &cells, &shared, |target, cell| {
-                // The values come oldest first, so the newest one stays.
-                cell_of_target[target] = Some(cell as u32);
-            });
-            merged.push((number, cells.into_picked(&cell_of_target)));
+        let mut is_in_place = false;
+        let mut is_like_previous = false;
+        let mut columns = columns.into_iter();
+        while let Some((number, cells)) = columns.next() {
+            if !is_like_previous {
+                cell_of_target.fill(None);
+                self.for_each_value(number, &cells, &shared, |target, cell| {
+                    // The values come oldest first, so the newest one stays.
+                    cell_of_target[target] = Some(cell as u32);
+                });
+                is_in_place = cells.are_all_cells(&cell_of_target);
+            }
+
+            // Where a field has several columns, the rows of one do not tell which values it keeps.
+            is_like_previous = shared.newest_rows.is_empty()
+                && columns.as_slice().first().is_some_and(|(_, next)| next.has_same_rows(&cells));
+
+            let cells = if is_in_place {
+                cells.into_stored()
+            } else {
+                cells.stored().pick(&cell_of_target)
+            };
+            merged.push((number, cells));
         }
         merged
     }
