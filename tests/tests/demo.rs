@@ -17,7 +17,7 @@ use tidewire_tests::{Child, CommandOutput, Namespace, Peer, Server, binary, cli,
 const DOMAINS: [&str; 2] = ["42", "43"];
 
 /// The demo has many processes, which take long on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+const DEMO_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// More frequent queries would take CPU time from the detector.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -131,7 +131,7 @@ fn sample_counts_match_exactly_and_an_interrupt_leaves_nothing_behind() {
 /// Waits until the detector has explained the collision of the robot arm.
 fn wait_for_explanation(plant: &Path) {
     let sql = "SELECT text FROM incident_explanation WHERE point = 'plant/arm1'";
-    poll(PATIENCE, POLL_INTERVAL, "the collision is explained", || {
+    poll(DEMO_TIMEOUT, POLL_INTERVAL, "the collision is explained", || {
         let explanation = cli(&["query", "-d", text(plant), "--format", "csv", sql]).out;
         print!("{explanation}");
         (explanation.contains("effort[2] is ") && explanation.contains(" N*m below what "))
@@ -160,7 +160,7 @@ fn sample_count(dir: &Path) -> u64 {
 
 /// Waits until the recording of some site is well under way, and returns its folder.
 fn wait_for_samples(out: &Path) -> PathBuf {
-    poll(PATIENCE, POLL_INTERVAL, "samples are recorded", || {
+    poll(DEMO_TIMEOUT, POLL_INTERVAL, "samples are recorded", || {
         recordings(out).into_iter().find(|dir| sample_count(dir) > 5_000)
     })
 }
@@ -198,7 +198,7 @@ fn a_killed_recorder_restarts_and_loses_nothing_it_acknowledged() {
 
     rustix::process::kill_process(victim, rustix::process::Signal::KILL).unwrap();
     let at_kill = sample_count(&dir);
-    poll(PATIENCE, POLL_INTERVAL, "the recording continues", || {
+    poll(DEMO_TIMEOUT, POLL_INTERVAL, "the recording continues", || {
         (sample_count(&dir) > at_kill.max(before) + 5_000).then_some(())
     });
     demo.interrupt();
