@@ -1,13 +1,18 @@
-//! A trained model: what it was trained on, its detectors, its file.
+//! A trained model, which scores how far a topic's rows are from those of its training.
 //!
-//! A [`Model`] is one of two things. A *model of relations*, the default, wraps [`Relations`]. A
-//! *model of windows* has a main detector and some rule-based ones, which a [`Scorer`] applies:
+//! A [`Model`] is one of two things:
+//!
+//! - A *model of relations*, the default, predicts each field from the others. [`Relations`] does
+//!   that work, and [`Model::of_relations`] adds a [`Header`] so that it can be saved.
+//! - A *model of windows* looks at a fixed number of consecutive rows at a time. It has a main
+//!   detector, and rule-based *companions* for what that one misses, such as a silent sensor.
+//!   [`Model::train`] makes one, and a [`Scorer`] applies it:
 //!
 //! ```
 //! use tidewire_models::{Kind, Model, ModelSpec, Scorer, TrainingSet};
 //! use tidewire_stream::{Row, SeriesKey, SeriesProfile, WindowSpec, Windows};
 //!
-//! // A sensor that swings a little.
+//! // Cut the rows of a sensor that swings a little into windows.
 //! let window = WindowSpec { length: 16, hop: 4, lateness: 0, ..WindowSpec::default() };
 //! let series = SeriesKey::new("level", "tank1", "");
 //! let (mut cutter, mut profile) = (Windows::new(window.clone())?, SeriesProfile::default());
@@ -19,6 +24,8 @@
 //!     let arrival = row.time;
 //!     cutter.push(&series, row, arrival, &mut windows);
 //! }
+//!
+//! // Train on them.
 //! let set = TrainingSet {
 //!     fields: vec!["value".into()],
 //!     length: 16,
@@ -33,17 +40,19 @@
 //!     window,
 //! };
 //! let model = Model::train(spec, &set, &Default::default(), &mut |_| {})?;
+//!
+//! // Saved and loaded again, the model finds nothing unusual in its own training data.
 //! let bytes = model.to_bytes()?;
 //! let model = Model::from_bytes(&bytes, "memory")?;
 //! let mut scorer = Scorer::new(model.into());
-//! assert!(scorer.score(&windows)?.iter().flatten().all(|s| s.ratio() < 1.0));
+//! assert!(scorer.score(&windows)?.iter().flatten().all(|score| score.ratio() < 1.0));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
 mod file;
+mod header;
 mod scorer;
 
-use serde::{Deserialize, Serialize};
 use tidewire_stream::{WindowSpec, fields_hash};
 
 use crate::detector::{self, Detector, Part, Start};
@@ -52,98 +61,49 @@ use crate::relations::{self, Relations};
 use crate::{Kind, ModelError, Progress, TrainingSet};
 
 pub use file::FORMAT;
+pub use header::{Header, TrainingRange};
 pub use scorer::{Calibration, Scorer};
 
 /// What to train, and under which name.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ModelSpec {
-    /// Name that anomalies carry.
+    /// The name of the model, which its anomalies carry.
     pub id: String,
-    /// The topic it is for.
+    /// The topic that the model is for.
     pub topic: String,
     pub type_name: String,
-    /// The main detector; the rule-based ones are added to it.
+    /// The main detector; its companions are added to it.
     pub kind: Kind,
     /// How rows are windowed.
     pub window: WindowSpec,
-}
-
-/// A model's metadata: the JSON at the head of its file.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Header {
-    /// Name that anomalies carry.
-    pub id: String,
-    /// The main detector.
-    pub kind: Kind,
-    /// The topic it was trained on.
-    pub topic: String,
-    pub type_name: String,
-    /// The fields it looks at, in order.
-    pub fields: Vec<String>,
-    /// Hash of type name and fields, in hex: what a topic must match.
-    pub schema: String,
-    /// How rows are windowed.
-    pub window: WindowSpec,
-    /// What it was trained on.
-    pub training: TrainingRange,
-    /// The model's detectors, the main one first; their weights follow the header in this order.
-    pub parts: Vec<Part>,
-}
-
-/// The recording a model comes from.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct TrainingRange {
-    /// Time of the first row, ns since the Unix epoch.
-    pub start: i64,
-    /// Time of the last row, ns.
-    pub end: i64,
-    pub rows: u64,
-    pub windows: usize,
-    /// Series, as `point` or `point/group`.
-    pub series: Vec<String>,
-    /// Mean squared error of the last epoch, where there is one.
-    pub loss: Option<f64>,
-}
-
-impl TrainingRange {
-    fn of_set(set: &TrainingSet, loss: Option<f64>) -> Self {
-        let ranges = set.profiles.values().filter_map(|profile| profile.range());
-        Self {
-            start: ranges.clone().map(|(start, _)| start).min().unwrap_or(0),
-            end: ranges.map(|(_, end)| end).max().unwrap_or(0),
-            rows: set.profiles.values().map(|profile| profile.rows()).sum(),
-            windows: set.len(),
-            series: set.windows.keys().map(|key| key.name()).collect(),
-            loss,
-        }
-    }
 }
 
 /// A trained model of windows or of relations, ready to score.
 pub struct Model {
     header: Header,
+    /// The detectors of windows, the main one first. A model of relations has none.
     detectors: Vec<Box<dyn Detector>>,
-    /// A model of relations has no detectors of windows.
+    /// This is `Some` in a model of relations only.
     relations: Option<Relations>,
 }
 
 impl Model {
-    /// Trains the main detector and the rules that go with it.
+    /// Trains a model of windows: the main detector and its companions.
     ///
     /// # Errors
-    /// When there is too little data or training fails.
+    /// There is too little data, or the training fails.
     pub fn train(
         spec: ModelSpec,
         set: &TrainingSet,
         options: &FitOptions,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<Self, ModelError> {
-        let mut loss = None;
+        let mut last_loss = None;
         let mut detectors = Vec::new();
         for kind in with_companions(spec.kind) {
             let mut detector = detector::new(kind);
             detector.train(set, options, &mut |epoch| {
-                loss = Some(epoch.loss);
+                last_loss = Some(epoch.loss);
                 progress(epoch);
             })?;
             detectors.push(detector);
@@ -157,29 +117,33 @@ impl Model {
             type_name: spec.type_name,
             fields: set.fields.clone(),
             window: spec.window,
-            training: TrainingRange::of_set(set, loss),
+            training: TrainingRange::of_set(set, last_loss),
             parts: detectors.iter().map(|detector| detector.save()).collect::<Result<_, _>>()?,
         };
         Ok(Self { header, detectors, relations: None })
     }
 
-    /// A model of relations. The public enum [`Kind`] cannot get another variant, so the `kind` of
-    /// its header means nothing: [`Self::describe`] has the right one.
+    /// Makes a model of relations.
+    ///
+    /// `header.kind` means nothing in such a model: [`Kind`] has no variant for relations, and a
+    /// new one would break programs that match on it. Use [`Self::kind_name`] instead.
     pub fn of_relations(header: Header, relations: Relations) -> Self {
         Self { header, detectors: Vec::new(), relations: Some(relations) }
     }
 
+    /// Returns `None` for a model of windows.
     pub fn relations(&self) -> Option<&Relations> {
         self.relations.as_ref()
     }
 
-    /// The header as JSON, with the true kind.
+    /// Returns the header as JSON, with [`Self::kind_name`] as its `kind`.
     pub fn describe(&self) -> serde_json::Value {
         let mut header = serde_json::json!(self.header);
         header["kind"] = self.kind_name().into();
         header
     }
 
+    /// The kind as users see it: relations, or else the name of the main detector.
     pub fn kind_name(&self) -> &'static str {
         if self.relations.is_some() { relations::KIND } else { self.header.kind.name() }
     }
@@ -189,10 +153,11 @@ impl Model {
         &self.header
     }
 
-    /// The weights for a warm start of a similar machine's model: see [`FitOptions::from`].
+    /// Returns the weights for a *warm start*, in which the training for a similar machine begins
+    /// with this model's weights instead of random ones. See [`FitOptions::from`].
     ///
     /// # Errors
-    /// It is not an autoencoder, or has another number of fields or rows.
+    /// This model is not an autoencoder, or its windows are not `length` rows of `fields` fields.
     pub fn weights_for(&self, fields: usize, length: usize) -> Result<Vec<f32>, ModelError> {
         let refusal = |what: String| ModelError::NoStart { id: self.header.id.clone(), what };
         let Some(part) = self.autoencoder_part() else {
@@ -210,15 +175,17 @@ impl Model {
         Ok(part.weights.clone())
     }
 
-    /// The outcome of the warm start, if one was tried.
+    /// How a warm start compared with a cold one, if this model's training tried both.
     pub fn start(&self) -> Option<Start> {
         if let Some(relations) = &self.relations {
             return relations.comparison();
         }
+        // The autoencoder saves the comparison among its parameters.
         let part = self.autoencoder_part()?;
         serde_json::from_value(part.params["statistic"]["start"].clone()).ok()
     }
 
+    /// The saved parameters and weights of the autoencoder, if the model has one.
     fn autoencoder_part(&self) -> Option<&Part> {
         self.header.parts.iter().find(|part| part.kind == Kind::Autoencoder)
     }
@@ -231,9 +198,10 @@ impl Model {
     /// Refuses a topic whose type or fields are not those of the training.
     ///
     /// # Errors
-    /// [`ModelError::WrongType`] with both sides.
+    /// [`ModelError::WrongType`], which names the type and fields of both model and topic.
     pub fn check_schema(&self, type_name: &str, fields: &[String]) -> Result<(), ModelError> {
-        // The hash in a damaged file may be that of other fields than the detectors take.
+        // The count is compared too: in a damaged file the hash may match although the detectors
+        // take another number of fields.
         if fields.len() == self.header.fields.len()
             && fields_hash(type_name, fields) == self.header.schema
         {
