@@ -34,9 +34,9 @@ impl ServedFile {
             .into());
         }
 
-        let tags = machines::columns_of_file(file, json)?;
+        let tags = machines::guess_columns(file, &[], json)?;
         if !tags.is_empty() {
-            output::note(&machines::note(&tags));
+            output::note(&machines::series_note(&tags));
         }
         let copy = import_cache::served_copy(file, &tags, json)?;
         let only_table = machines::table_of_file(file, &copy.folder);

@@ -65,7 +65,7 @@ impl NoticeOutput {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    args.machines.refuse()?;
+    args.machines.require_unset()?;
     if let Some(dir) = &args.params.dir {
         input::refuse_file_as_recording(dir)?;
         if !dir.exists() {

@@ -15,7 +15,7 @@ use crate::kinds::forecast;
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
-    args.machines.refuse()?;
+    args.machines.require_unset()?;
     let mut params = json!(args.options());
     params["zone"] = json!(args.reading.zone);
     params["model"] = json!(args.params.model);

@@ -67,7 +67,7 @@ pub fn read(
     let mut notes = source.guesses().to_vec();
     notes.extend(source.notes().into_iter().chain(trailing_notes));
     if !machine_names.is_empty() {
-        notes.push(machines::note(&machine_names));
+        notes.push(machines::series_note(&machine_names));
     }
     notes.extend(roles.notes());
     notes.extend(note_on_empty_cells(&collector.rows));
