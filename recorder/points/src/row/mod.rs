@@ -4,115 +4,41 @@
 //! has held. Parsers identify a field by its *written form*, the bytes of its name in the input,
 //! and get back its index in the measurement's [`Shape`]. Fields are numbered as they first appear,
 //! so the next field of a point usually has the next index.
+//!
+//! A point goes through three steps:
+//!
+//! 1. The parser gets each field's index from [`RowWriter::predict_field`], or, if the prediction
+//!    fails, from the slower [`RowWriter::resolve_field`].
+//! 2. [`RowWriter::set`] puts the value straight into its column. If the batch has no such column
+//!    yet, the value is *deferred*, so that a rejected point leaves no empty column behind.
+//! 3. An accepted point ends with [`RowWriter::set_deferred_values`], and a rejected one with
+//!    [`RowWriter::roll_back`].
+
+mod coercion;
+mod current_point;
+mod shape;
 
 use std::borrow::Cow;
 use std::convert::Infallible;
 
-use hashbrown::HashMap;
 use tidewire_table::{Kind, Rows, Value};
 
-use crate::name::WrittenName;
-use crate::number::{Literal, MAX_EXACT_INTEGER};
+use crate::number::Literal;
+use current_point::{DeferredValue, OwnedValue};
+use shape::NO_COLUMN;
 
-/// Stands for a column that is not in the batch yet.
-const NO_COLUMN: usize = usize::MAX;
-
-/// The number of variants of [`Kind`].
-const KIND_COUNT: usize = 5;
-
-/// What is known about one measurement in the current batch.
-#[derive(Debug)]
-pub struct Shape {
-    /// The measurement in its written form.
-    pub measurement: Box<[u8]>,
-    /// The index of the measurement's rows in the batch.
-    pub batch_index: usize,
-    /// The table's ID in the registry.
-    pub table: u32,
-    pub untagged_series: Option<u32>,
-    pub row_count: i64,
-    pub column_count: i64,
-    fields: Vec<ShapeField>,
-    /// Indices into `fields`. Each field is here under its written forms, and under its decoded
-    /// name with a NUL in front.
-    field_by_name: HashMap<Box<[u8]>, usize>,
-}
-
-impl Shape {
-    pub fn new(measurement: &[u8], batch_index: usize, table: u32) -> Self {
-        Self {
-            measurement: measurement.into(),
-            batch_index,
-            table,
-            untagged_series: None,
-            row_count: 0,
-            column_count: 0,
-            fields: Vec::new(),
-            field_by_name: HashMap::new(),
-        }
-    }
-}
-
-#[derive(Debug)]
-struct ShapeField {
-    written: WrittenName,
-    name: Box<str>,
-    /// The type of the field's first column in the table, to which integers are coerced.
-    first_kind: Option<Kind>,
-    /// The indices of the field's columns, by [`Kind`].
-    columns: [usize; KIND_COUNT],
-    /// The number of the last point that had this field, which reveals duplicates.
-    last_point: u64,
-}
-
-/// The progress of the point that is being read.
-#[derive(Debug, Default)]
-pub struct CurrentPoint {
-    /// Counts attempts at points, from 1.
-    number: u64,
-    /// The predicted index of the next field.
-    next_field: usize,
-    /// The columns to clear if the point is rejected.
-    pub set_columns: Vec<usize>,
-    deferred: Vec<DeferredValue>,
-}
-
-impl CurrentPoint {
-    #[inline]
-    pub fn begin(&mut self) {
-        self.number += 1;
-        self.next_field = 0;
-        self.set_columns.clear();
-        self.deferred.clear();
-    }
-
-    #[inline]
-    pub fn has_deferred_values(&self) -> bool {
-        !self.deferred.is_empty()
-    }
-}
-
-/// A value that needs a new column. It waits until its point is accepted, so that a rejected point
-/// leaves no columns behind.
-#[derive(Debug)]
-struct DeferredValue {
-    field: usize,
-    value: OwnedValue,
-}
-
-#[derive(Debug)]
-enum OwnedValue {
-    Text(String),
-    Other(Value<'static>),
-}
+pub use coercion::coerce;
+pub use current_point::CurrentPoint;
+pub use shape::Shape;
 
 /// Writes the values of one point into columns.
 #[derive(Debug)]
 pub struct RowWriter<'b> {
+    /// The batch's rows of the point's measurement.
     pub rows: &'b mut Rows,
     shape: &'b mut Shape,
     point: &'b mut CurrentPoint,
-    /// How many more cells the batch has room for.
+    /// How many more cells (rows times columns) the batch has room for. It can become negative.
     cells_left: &'b mut i64,
 }
 
@@ -127,8 +53,8 @@ impl<'b> RowWriter<'b> {
         Self { rows, shape, point, cells_left }
     }
 
-    /// Returns the predicted field and the length of its written name, if `rest` begins with that
-    /// name.
+    /// Returns the predicted field and the length of its written name, if the unread input `rest`
+    /// begins with that name.
     #[inline]
     pub fn predict_field(&mut self, rest: &[u8]) -> Option<(usize, usize)> {
         let field = self.point.next_field;
@@ -157,7 +83,7 @@ impl<'b> RowWriter<'b> {
         if let Some(field) = self.find_field(written) {
             return Ok(field);
         }
-        let field = self.add_field(written, decode_name()?);
+        let field = self.shape.add_field(written, decode_name()?, self.rows);
         self.point.next_field = field + 1;
         Ok(field)
     }
@@ -165,24 +91,6 @@ impl<'b> RowWriter<'b> {
     /// Looks up or adds a field whose name is already decoded and valid.
     pub fn field_named(&mut self, written: &[u8], name: &str) -> usize {
         let Ok(field) = self.resolve_field::<Infallible>(written, || Ok(name.into()));
-        field
-    }
-
-    fn add_field(&mut self, written: &[u8], name: Cow<'_, str>) -> usize {
-        let Shape { fields, field_by_name, .. } = &mut *self.shape;
-        // One name can have several written forms, such as `"a"` and `"\u0061"` in JSON.
-        let decoded_key = [b"\0", name.as_bytes()].concat();
-        let field = *field_by_name.entry(decoded_key.into()).or_insert_with(|| {
-            fields.push(ShapeField {
-                written: WrittenName::new(written),
-                first_kind: self.rows.table().schema.read().kind(&name),
-                name: name.into(),
-                columns: [NO_COLUMN; KIND_COUNT],
-                last_point: 0,
-            });
-            fields.len() - 1
-        });
-        field_by_name.insert(written.into(), field);
         field
     }
 
@@ -201,6 +109,7 @@ impl<'b> RowWriter<'b> {
     /// Whether the current point has a value of this field.
     #[cold]
     pub fn has_value(&self, field: usize) -> bool {
+        // The current point follows the rows that have been ended.
         let row = self.rows.places().len();
         let columns = self.shape.fields[field].columns;
         columns
@@ -227,6 +136,7 @@ impl<'b> RowWriter<'b> {
         self.point.deferred.clear();
     }
 
+    /// Sets a field of the current point, or defers the value if its column does not exist yet.
     #[inline(always)]
     pub fn set(&mut self, field: usize, value: Value<'_>) {
         match self.shape.fields[field].columns[value.kind() as usize] {
@@ -247,24 +157,14 @@ impl<'b> RowWriter<'b> {
 
     #[cold]
     fn defer(&mut self, field: usize, value: Value<'_>) {
-        let value = match value {
-            Value::Text(text) => OwnedValue::Text(text.to_owned()),
-            Value::Float(value) => OwnedValue::Other(Value::Float(value)),
-            Value::Integer(value) => OwnedValue::Other(Value::Integer(value)),
-            Value::Unsigned(value) => OwnedValue::Other(Value::Unsigned(value)),
-            Value::Boolean(value) => OwnedValue::Other(Value::Boolean(value)),
-        };
-        self.point.deferred.push(DeferredValue { field, value });
+        self.point.deferred.push(DeferredValue { field, value: OwnedValue::new(value) });
     }
 
     /// Creates and fills the columns that this point is the first to have.
     #[cold]
     pub fn set_deferred_values(&mut self) {
         for DeferredValue { field, value } in std::mem::take(&mut self.point.deferred) {
-            let value = match &value {
-                OwnedValue::Text(text) => Value::Text(text),
-                OwnedValue::Other(value) => *value,
-            };
+            let value = value.as_value();
             let column = self.column(field, value.kind());
             self.rows.set(column, value);
         }
@@ -284,30 +184,12 @@ impl<'b> RowWriter<'b> {
         let field = &mut self.shape.fields[field];
         let column = self.rows.column(&field.name, kind);
         field.columns[kind as usize] = column;
+        // This may be the field's first column in the table.
         field.first_kind = self.rows.table().schema.read().kind(&field.name);
 
         // The earlier rows get nulls in the new column.
         *self.cells_left -= self.shape.row_count;
         self.shape.column_count += 1;
         column
-    }
-}
-
-/// Chooses the type of a number. An integer becomes a float, unless the field's first column holds
-/// integers or a float cannot represent it.
-#[inline(always)]
-pub fn coerce(number: Literal, first_kind: impl FnOnce() -> Option<Kind>) -> Value<'static> {
-    let (signed, magnitude) = match number {
-        Literal::Float(number) => return Value::Float(number),
-        Literal::Whole(number) => (i64::try_from(number).ok(), number),
-        Literal::Negative(number) => (Some(number), number.unsigned_abs()),
-    };
-    let is_negative = matches!(number, Literal::Negative(_));
-    match (first_kind(), signed) {
-        (Some(Kind::Integer), Some(number)) => Value::Integer(number),
-        (Some(Kind::Unsigned), _) if !is_negative => Value::Unsigned(magnitude),
-        (_, Some(number)) if magnitude <= MAX_EXACT_INTEGER => Value::Float(number as f64),
-        (_, Some(number)) => Value::Integer(number),
-        (_, None) => Value::Unsigned(magnitude),
     }
 }
