@@ -1,5 +1,10 @@
 //! Damages the data files and journals of small recordings. Damage must be reported with its file
 //! and offset, the rest must stay readable, and nothing may panic.
+//!
+//! A store appends samples to its *journal*, and later *seals* them into data files, the *parts*.
+//! With the options `lazy()` nothing is sealed until a test asks, and `abandon` leaves a store as a
+//! kill would. Damage is looked at in three ways: by `verify`, by a reader, and by the recovery that
+//! runs when a store opens.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,16 +19,18 @@ use crate::common::{HOUR, fast, lazy, read_all, sample, vibration_payload, vibra
 /// A sample's record in the journal has this many bytes before its payload.
 const RECORD_HEADER_BYTES: u64 = 80;
 
-/// Records 800 samples of two points, 400 in each file.
+/// The size of each payload that [`record_journal_only`] writes.
+const PAYLOAD_BYTES: usize = 20;
+
+/// Records 800 samples of two points, 400 in each file. The files are an hour apart.
 fn record_two_files(dir: &Path) {
     let store = Store::open(dir, fast()).unwrap();
     let topic = store.register_topic(&vibration_topic()).unwrap();
     for number in 0..800u64 {
         let point = ["a", "b"][number as usize % 2];
         let time = (number as i64 / 400) * HOUR + number as i64;
-        store
-            .append(topic, &sample(point, time, number, &vibration_payload(point, number)))
-            .unwrap();
+        let payload = vibration_payload(point, number);
+        store.append(topic, &sample(point, time, number, &payload)).unwrap();
         if number == 399 {
             store.seal().unwrap();
         }
@@ -32,12 +39,13 @@ fn record_two_files(dir: &Path) {
 }
 
 /// Leaves one journal segment and no data file, as a kill does, and returns the segment. The
-/// payload of each sample is its number, 20 times.
+/// payload of each sample repeats its number, so that a test can find it in the file.
 fn record_journal_only(dir: &Path, samples: u64) -> PathBuf {
     let store = Store::open(dir, lazy()).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("raw", "Raw")).unwrap();
     for number in 0..samples {
-        store.append(topic, &sample("p", number as i64, number, &[number as u8; 20])).unwrap();
+        let payload = [number as u8; PAYLOAD_BYTES];
+        store.append(topic, &sample("p", number as i64, number, &payload)).unwrap();
         if number % 10 == 9 {
             store.sync().unwrap();
         }
@@ -45,6 +53,20 @@ fn record_journal_only(dir: &Path, samples: u64) -> PathBuf {
     store.sync().unwrap();
     store.abandon();
     only_file(&dir.join("journal"))
+}
+
+/// Leaves 800 samples in data files, and 50 more in the journal.
+fn record_files_and_journal(dir: &Path) {
+    record_two_files(dir);
+    let options = StoreOptions { block_bytes: 1 << 20, ..lazy() };
+    let store = Store::open(dir, options).unwrap();
+    let topic = store.register_topic(&vibration_topic()).unwrap();
+    for number in 0..50u64 {
+        let payload = vibration_payload("a", number);
+        store.append(topic, &sample("a", number as i64, number, &payload)).unwrap();
+    }
+    store.sync().unwrap();
+    store.abandon();
 }
 
 fn only_file(dir: &Path) -> PathBuf {
@@ -61,6 +83,7 @@ struct Scanned {
     errors: usize,
 }
 
+/// Reads all that [`record_two_files`] has written, and continues after damage.
 fn scan(dir: &Path) -> Scanned {
     let reader = StoreReader::open(dir).unwrap();
     let mut samples = 0;
@@ -82,35 +105,38 @@ fn a_truncated_file_is_reported_and_the_others_stay_readable() {
     assert_eq!(scan(dir.path()), Scanned { samples: 800, errors: 0 });
     let parts = parts(dir.path());
     assert_eq!(parts.len(), 2);
-    let intact = fs::read(&parts[1]).unwrap();
+    let part = &parts[1];
+    let intact = fs::read(part).unwrap();
 
     for len in [1, 100, intact.len() / 2, intact.len() - 1] {
-        fs::write(&parts[1], &intact[..len]).unwrap();
+        fs::write(part, &intact[..len]).unwrap();
 
         let report = verify(dir.path(), |_| {}).unwrap();
         assert!(
-            report.problems.iter().all(|problem| problem.file == parts[1]),
+            report.problems.iter().all(|problem| problem.file == *part),
             "{:?}",
             report.problems
         );
-        assert!(!report.is_clean() && !report.problems[0].remedy.is_empty());
+        assert!(!report.is_clean());
+        assert!(!report.problems[0].remedy.is_empty());
+
         assert_eq!(scan(dir.path()), Scanned { samples: 400, errors: 1 }, "cut at {len}");
         let reader = StoreReader::open(dir.path()).unwrap();
-        assert_eq!(reader.problems()[0].file, parts[1]);
+        assert_eq!(reader.problems()[0].file, *part);
         let error = reader.require_whole("vibration").unwrap_err();
         assert!(matches!(error, StoreError::Damaged { .. }), "{error}");
     }
 
     // A foreign file and a missing file cost no more than a truncated one.
-    fs::write(&parts[1], b"this was never ours".repeat(1000)).unwrap();
+    fs::write(part, b"this was never ours".repeat(1000)).unwrap();
     assert!(!verify(dir.path(), |_| {}).unwrap().is_clean());
     assert_eq!(scan(dir.path()), Scanned { samples: 400, errors: 1 });
-    fs::remove_file(&parts[1]).unwrap();
+    fs::remove_file(part).unwrap();
     assert!(verify(dir.path(), |_| {}).unwrap().problems[0].to_string().contains("missing"));
     assert_eq!(scan(dir.path()), Scanned { samples: 400, errors: 1 });
 
     // With the original back, no trace of the damage is left.
-    fs::write(&parts[1], &intact).unwrap();
+    fs::write(part, &intact).unwrap();
     assert_eq!(verify(dir.path(), |_| {}).unwrap().problems, []);
     assert_eq!(scan(dir.path()), Scanned { samples: 800, errors: 0 });
 }
@@ -132,7 +158,7 @@ fn flipped_bytes_in_a_file_never_go_unseen_where_they_matter() {
         fs::write(part, &flipped).unwrap();
 
         let report = verify(dir.path(), |_| {}).unwrap();
-        // Some bytes stand for nothing yet.
+        // A flip in an unused byte may go unreported, but then it must not change the report.
         if report.is_clean() {
             assert_eq!(report, clean, "flip at {offset}");
         } else {
@@ -149,7 +175,8 @@ fn a_flipped_byte_in_a_block_is_named_by_the_reader_too() {
     record_two_files(dir.path());
     let part = &parts(dir.path())[0];
     let mut bytes = fs::read(part).unwrap();
-    // The name of the point stands in the block's data as plain text.
+    // A block of samples holds the point's name as plain text. This turns `a` into `A`, which only
+    // the block's checksum can reveal.
     let offset = bytes.windows(2).rposition(|window| window == b"a\0").unwrap();
     bytes[offset] ^= 0x20;
     fs::write(part, &bytes).unwrap();
@@ -158,7 +185,8 @@ fn a_flipped_byte_in_a_block_is_named_by_the_reader_too() {
     let text = report.problems[0].to_string();
     assert!(text.contains("checksum") && text.contains(".tws, offset"), "{text}");
     let Scanned { samples, errors } = scan(dir.path());
-    assert!(samples < 800 && errors >= 1);
+    assert!(samples < 800, "the damaged block was read");
+    assert!(errors >= 1, "the damaged block was skipped silently");
 }
 
 #[test]
@@ -166,17 +194,20 @@ fn a_torn_journal_is_truncated_and_reported() {
     let dir = tempfile::tempdir().unwrap();
     let path = record_journal_only(dir.path(), 50);
     let intact = fs::read(&path).unwrap();
-    // This leaves 70 of the last record's 100 bytes.
+    // A crash in mid-write leaves 70 of the last record's 100 bytes. That is expected after a
+    // crash, so it is counted as torn bytes and not as a problem.
     let cut = intact.len() - 30;
     fs::write(&path, &intact[..cut]).unwrap();
 
     let report = verify(dir.path(), |_| {}).unwrap();
-    assert_eq!((report.problems.len(), report.journal_samples), (0, 49));
+    assert_eq!(report.problems, []);
+    assert_eq!(report.journal_samples, 49);
     assert_eq!(report.torn_bytes, 70);
 
     let store = Store::open(dir.path(), lazy()).unwrap();
     let recovery = store.recovery().clone();
-    assert_eq!((recovery.replayed, recovery.torn_bytes), (49, 70));
+    assert_eq!(recovery.replayed, 49);
+    assert_eq!(recovery.torn_bytes, 70);
     assert_eq!(recovery.problems, []);
     store.close().unwrap();
     assert_eq!(read_all(dir.path(), "raw").len(), 49);
@@ -187,17 +218,17 @@ fn a_bad_record_in_the_middle_is_reported_and_what_follows_survives() {
     let dir = tempfile::tempdir().unwrap();
     let path = record_journal_only(dir.path(), 50);
     let mut bytes = fs::read(&path).unwrap();
-    let offset = bytes.windows(20).position(|window| window == [20u8; 20]).unwrap();
-    bytes[offset + 3] ^= 1;
+    // Flip a bit in the payload of sample 20.
+    let payload = [20u8; PAYLOAD_BYTES];
+    let payload_offset = bytes.windows(PAYLOAD_BYTES).position(|window| window == payload).unwrap();
+    bytes[payload_offset + 3] ^= 1;
     fs::write(&path, &bytes).unwrap();
 
     let report = verify(dir.path(), |_| {}).unwrap();
     assert_eq!(report.problems.len(), 1);
     let problem = &report.problems[0];
-    assert_eq!(
-        (problem.file.as_path(), problem.offset),
-        (path.as_path(), offset as u64 - RECORD_HEADER_BYTES)
-    );
+    assert_eq!(problem.file, path);
+    assert_eq!(problem.offset, payload_offset as u64 - RECORD_HEADER_BYTES);
     assert!(problem.what.contains("1 samples are lost"), "{problem}");
 
     let reader = StoreReader::open(dir.path()).unwrap();
@@ -209,7 +240,10 @@ fn a_bad_record_in_the_middle_is_reported_and_what_follows_survives() {
     assert_eq!(store.recovery().replayed, 49);
     store.close().unwrap();
     assert_eq!(read_all(dir.path(), "raw").len(), 49);
-    assert!(only_file(&dir.path().join("journal")).to_str().unwrap().ends_with(".damaged"));
+
+    // Recovery keeps the damaged segment under another name.
+    let kept = only_file(&dir.path().join("journal"));
+    assert!(kept.to_str().unwrap().ends_with(".damaged"));
 }
 
 #[test]
@@ -223,7 +257,8 @@ fn a_lost_journal_does_not_reuse_seqs() {
     store.seal().unwrap();
     store.abandon();
 
-    // The journal vanishes. New samples must still get positions (seqs) after the sealed ones.
+    // The journal vanishes. New samples must still get positions (seqs) after the sealed ones,
+    // or they would be taken for sealed already, and skipped.
     fs::remove_dir_all(dir.path().join("journal")).unwrap();
     fs::create_dir(dir.path().join("journal")).unwrap();
     let store = Store::open(dir.path(), lazy()).unwrap();
@@ -256,19 +291,8 @@ fn scramble(path: &Path, random: &mut StdRng) {
 
 #[test]
 fn random_bytes_anywhere_never_panic() {
-    // The template has 800 samples in files, and 50 in the journal.
     let template = tempfile::tempdir().unwrap();
-    record_two_files(template.path());
-    let options = StoreOptions { block_bytes: 1 << 20, ..lazy() };
-    let store = Store::open(template.path(), options).unwrap();
-    let topic = store.register_topic(&vibration_topic()).unwrap();
-    for number in 0..50u64 {
-        store
-            .append(topic, &sample("a", number as i64, number, &vibration_payload("a", number)))
-            .unwrap();
-    }
-    store.sync().unwrap();
-    store.abandon();
+    record_files_and_journal(template.path());
 
     let mut random = StdRng::seed_from_u64(99);
     for round in 0..60 {
@@ -282,10 +306,12 @@ fn random_bytes_anywhere_never_panic() {
         scramble(path, &mut random);
 
         let report = verify(dir.path(), |_| {}).unwrap();
-        // An index that verify finds wrong is not mapped here: LMDB trusts its pages.
+        // LMDB trusts its pages and may crash on damaged ones, so a damaged index is not opened.
         if report.problems.iter().any(|problem| problem.file.ends_with("data.mdb")) {
             continue;
         }
+
+        // Opening may fail, but it must neither panic nor invent samples.
         if let Ok(reader) = StoreReader::open(dir.path()) {
             let all_topics: &[&str] = &[];
             let merged = reader.merged(all_topics, None, None).unwrap().count();
