@@ -148,8 +148,8 @@ impl Child {
         assert!(status.success(), "{} ended with {status}", self.name);
     }
 
-    /// As [`Child::stop`], and returns the unread output: the JSON summary that a node prints when
-    /// it exits.
+    /// Works like [`Child::stop`], and returns the unread output: the JSON summary that a node
+    /// prints when it exits.
     ///
     /// # Panics
     /// It fails, hangs, or prints no JSON.

@@ -31,15 +31,15 @@ pub fn with_secret(args: &[&str]) -> CommandOutput {
 
 /// A recorder, and where it runs.
 pub struct Node<'a> {
-    /// Its network namespace; `None` stands for this host.
+    /// The recorder's network namespace; `None` stands for this host.
     pub host: Option<&'a Namespace>,
     pub dir: PathBuf,
     pub options: Vec<String>,
     /// The file with its clock offset.
     pub clock: Option<PathBuf>,
-    /// Its HTTP address, as of its last start.
+    /// The recorder's HTTP address, as of its last start.
     pub http: String,
-    /// Its process, while it runs.
+    /// The recorder's process, while it runs.
     pub server: Option<Server>,
 }
 
@@ -75,7 +75,7 @@ impl<'a> Node<'a> {
         self.server = Some(server);
     }
 
-    /// Its server, while it runs.
+    /// The recorder's server, while it runs.
     pub fn web(&self) -> &Server {
         self.server.as_ref().expect("it runs")
     }

@@ -107,7 +107,7 @@ impl CommandOutput {
         self
     }
 
-    /// As [`Self::fails`], and asserts that standard error contains each of `words`.
+    /// Works like [`Self::fails`], and asserts that standard error contains each of `words`.
     ///
     /// # Panics
     /// It does not.

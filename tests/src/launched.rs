@@ -12,7 +12,7 @@ use crate::{Child, TIMEOUT, tidewire, wait_for};
 /// A built-in node with the test as its launcher, which receives its reports and sends it control
 /// messages.
 pub struct Launched {
-    /// Its process.
+    /// The node's process.
     pub child: Child,
     socket: UnixStream,
     lines: Lines<BufReader<UnixStream>>,

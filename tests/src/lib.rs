@@ -83,7 +83,7 @@ pub fn until(what: &str, mut done: impl FnMut() -> bool) {
     wait_for(what, || done().then_some(()));
 }
 
-/// As [`until`], for a value.
+/// Waits like [`until`] for `attempt` to yield a value, and returns that.
 #[track_caller]
 pub fn wait_for<T>(what: &str, attempt: impl FnMut() -> Option<T>) -> T {
     poll(TIMEOUT, Duration::from_millis(50), what, attempt)

@@ -61,7 +61,7 @@ impl Side {
     }
 }
 
-/// As [`assert_sides_deliver`], without options.
+/// Works like [`assert_sides_deliver`], without options.
 fn assert_delivers(from: Command, to: Command, topic: &str) {
     assert_sides_deliver(Side::with_defaults(from), Side::with_defaults(to), topic);
 }

@@ -37,8 +37,8 @@ pub struct Options {
     pub late: Duration,
     /// The recording begins in the middle: windows that began before it are left out.
     pub begins: bool,
-    /// Only windows from this time on, ns since the Unix epoch. `None`: resume after the rows that
-    /// the recording has of `output`, else from its beginning.
+    /// The time from which windows are computed, in ns since the Unix epoch. With `None` the query
+    /// resumes after the rows that the recording has of `output`, or else starts at its beginning.
     pub since: Option<i64>,
 }
 

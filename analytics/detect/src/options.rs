@@ -31,7 +31,7 @@ pub struct DetectOptions {
     pub fields: Vec<String>,
     /// The target rate of false alarms a day, for each series of those topics.
     pub false_alarms: f64,
-    /// Only these collection points; empty: all.
+    /// The collection points to watch. If this is empty, all are watched.
     pub points: Vec<String>,
     /// Topic the anomalies go to.
     pub output: String,
@@ -143,7 +143,7 @@ pub struct TrainOptions {
     pub id: String,
     /// Fields to learn; empty: every numeric one. A table's fields are named as in line protocol.
     pub fields: Vec<String>,
-    /// Only these collection points; empty: all.
+    /// The collection points to learn from. If this is empty, all are used.
     pub points: Vec<String>,
     /// First source time, ns since the Unix epoch.
     pub start: Option<i64>,

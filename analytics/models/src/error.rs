@@ -7,7 +7,7 @@ use thiserror::Error;
 /// Why a model cannot be trained, saved, loaded or applied.
 #[derive(Debug, Error)]
 pub enum ModelError {
-    /// Not enough to learn from.
+    /// There is not enough data to learn from.
     #[error("{}", too_little_data(.kind, *.windows, *.length, *.needed))]
     TooLittleData { kind: &'static str, windows: usize, length: usize, needed: usize },
     /// The autoencoder halves a window three times.

@@ -103,11 +103,13 @@ pub struct Judgement {
 
 /// How far a value is from the history, in four ways.
 struct Distances {
-    /// From the value to the nearest earlier values.
+    /// The distance from the value to the nearest earlier values.
     single: f64,
-    /// From the value to what followed the windows that were most like the one before it.
+    /// The distance from the value to what followed the windows that were most like the one before
+    /// it.
     prediction: f64,
-    /// From the short and the long window that end with the value to the nearest earlier ones.
+    /// The distance from the short and the long window that end with the value to the nearest
+    /// earlier ones.
     short: f64,
     long: f64,
 }

@@ -54,7 +54,7 @@ pub struct Finding {
     pub score: f64,
     /// Indices of the contributing fields, the highest score first.
     pub fields: Vec<usize>,
-    /// For an event: its nearest earlier neighbour.
+    /// The nearest earlier neighbour, if this is an event.
     pub like: Option<Likeness>,
 }
 

@@ -127,10 +127,11 @@ struct PeriodProfile {
     scale: f64,
     /// The standardised values of the last step.
     last: VecDeque<f32>,
-    /// Their mean at each value, oldest first. A subsequence takes one of these in each step.
+    /// The mean of `last` at each value, oldest first. A subsequence takes one of these in each
+    /// step.
     moving_means: Vec<f32>,
-    /// For the subsequence that begins at each moving mean: the factor that normalises it, and its
-    /// variance after that.
+    /// The factor that normalises the subsequence that begins at each moving mean, and its variance
+    /// after that.
     factors: Vec<f32>,
     variances: Vec<f32>,
     baseline: Baseline,

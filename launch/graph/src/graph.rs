@@ -160,9 +160,9 @@ pub struct Readiness {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadyWhen {
-    /// As soon as it runs: the default of executables.
+    /// The node is ready as soon as it runs. This is the default of executables.
     Started,
-    /// This long after its start.
+    /// The node is ready this long after its start.
     After(Duration),
     /// When a line of its output matches this regular expression.
     Log(String),

@@ -106,7 +106,7 @@ impl Started {
         Ok(Self(ForkSafe::new("recorder", NodeThread { stop, counts, task })))
     }
 
-    /// Its counters, as JSON.
+    /// The node's counters, as JSON.
     fn report(&self) -> PyResult<String> {
         serde_json::to_string(&self.0.get()?.counts.get()).raise::<Error>()
     }

@@ -45,7 +45,7 @@ impl Import {
         Ok(Self { progress, task })
     }
 
-    /// Its latest progress message.
+    /// The latest progress message.
     fn progress(&self) -> String {
         self.progress.lock().clone()
     }

@@ -9,7 +9,7 @@ use tidewire_sim::fault::{Fault, Kind};
 use tidewire_sim::pump::{Options, Pump, RATE, bearing};
 
 const SHAFT_HZ: f64 = 24.75;
-/// In m/s².
+/// The standard acceleration of gravity, in m/s².
 const GRAVITY: f64 = 9.80665;
 
 struct Run {

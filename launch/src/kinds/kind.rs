@@ -156,11 +156,12 @@ pub enum UrgentThread {
 /// Where a node runs if its launch file names no `host`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Placement {
-    /// On any host: it keeps no files and listens on no address.
+    /// The node runs on any host: it keeps no files and listens on no address.
     AnyHost,
-    /// On the launcher's host.
+    /// The node runs on the launcher's host.
     Local,
-    /// On the host of the recorder whose recording it reads; locally if it names a `dir`.
+    /// The node runs on the host of the recorder whose recording it reads; locally if it names a
+    /// `dir`.
     WithRecorder,
 }
 

@@ -16,7 +16,7 @@ use tidewire_types::event;
 
 use crate::base::{BusSpec, bus, control, ros};
 
-/// From a host supervisor to its controller, which replies to a reading with a
+/// A message from a host supervisor to its controller, which replies to a reading with a
 /// [`Decision`](tidewire_resources::Decision) or `null`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

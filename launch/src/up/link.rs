@@ -39,7 +39,7 @@ const HEARTBEATS_PER_TIMEOUT: u32 = 10;
 /// The reason for a lost link quotes this many lines of the errors of `ssh`.
 const QUOTED_SSH_LINES: usize = 3;
 
-/// From a link to the supervisor.
+/// A message from a link to the supervisor.
 pub enum LinkEvent {
     /// The host supervisor accepts requests until this is dropped.
     Open(Sender<Request>),

@@ -62,7 +62,7 @@ pub struct HostConfig {
     pub timeout: Option<Duration>,
 }
 
-/// From the supervisor to a host supervisor.
+/// A message from the supervisor to a host supervisor.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Request {
@@ -102,7 +102,7 @@ pub struct Start {
 /// A path on the node's host, with the file's content in Base64, or with `None` for a folder.
 pub type StagedFile = (PathBuf, Option<String>);
 
-/// From a host supervisor to the supervisor.
+/// A message from a host supervisor to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HostEvent {

@@ -27,7 +27,7 @@ use crate::writer::{DdsWriter, PendingChange};
 /// Aliases carry this entity name, by which participants of this release ignore each other's.
 pub(crate) const ENTITY_NAME: &str = "tidewire:alias";
 
-/// Under which of its topic's names an endpoint is announced.
+/// The one of its topic's names under which an endpoint is announced.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TopicNaming {
     Plain,

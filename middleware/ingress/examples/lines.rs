@@ -72,7 +72,7 @@ fn run(fields: usize) -> Result<f64, Box<dyn std::error::Error>> {
     Ok(LINES as f64 / elapsed.as_secs_f64())
 }
 
-/// As Telegraf sends them: a few tags, and a time.
+/// Returns lines as Telegraf sends them: a few tags, and a time.
 fn lines(fields: usize) -> String {
     let mut text = String::new();
     for i in 0..LINES {

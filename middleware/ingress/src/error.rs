@@ -86,7 +86,7 @@ impl IngressError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u16)]
 pub enum Reason {
-    /// Not a frame, or not a line: lengths, flags, syntax.
+    /// The input is not a frame or a line: its lengths, flags or syntax are wrong.
     Malformed = 1,
     /// A frame of another version of the format.
     Version = 2,

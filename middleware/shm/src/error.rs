@@ -34,7 +34,7 @@ pub enum ShmError {
     Io {
         /// What was tried.
         action: &'static str,
-        /// On which file.
+        /// The file on which it was tried.
         path: PathBuf,
         /// The operating system's error.
         source: std::io::Error,

@@ -29,8 +29,8 @@ pub(crate) struct WakeWords {
     waiters: AtomicU32,
     /// A packed [`SpinBudget`]. It is only a hint, so races between waiters are harmless.
     budget: AtomicU32,
-    /// Not 0 if a thread has gone to sleep since [`wake_own`](Self::wake_own) last entered the
-    /// kernel.
+    /// This is not 0 if a thread has gone to sleep since [`wake_own`](Self::wake_own) last entered
+    /// the kernel.
     has_new_sleeper: AtomicU32,
 }
 

@@ -52,12 +52,12 @@ pub struct SequenceGaps {
 /// What [`SequenceGaps::observe`] makes of one sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrival {
-    /// Newer than everything seen from this writer. `missed` numbers were skipped.
+    /// The sample is newer than everything seen from this writer. `missed` numbers were skipped.
     New {
         /// How many sequence numbers lie between this one and the last.
         missed: u64,
     },
-    /// Not newer than the last one: a duplicate, or history.
+    /// The sample is not newer than the last one: a duplicate, or history.
     Seen,
 }
 

@@ -7,8 +7,8 @@ use crate::Prefix;
 pub const PORT_BASE: u16 = 7400;
 /// How many ports a domain has.
 pub const DOMAIN_GAIN: u16 = 250;
-/// From a domain's first port to the discovery unicast port of its first participant. Each
-/// participant has two ports.
+/// The distance from a domain's first port to the discovery unicast port of its first participant.
+/// Each participant has two ports.
 pub const UNICAST_OFFSET: u16 = 10;
 
 // The entity ids of a participant and of its endpoints for participant discovery (SPDP).

@@ -89,7 +89,7 @@ fn lines(points: i64) -> String {
     })
 }
 
-/// With the blanks of `json.dumps`.
+/// Adds the blanks of `json.dumps`.
 fn python(text: &str) -> String {
     text.replace("\":", "\": ").replace(",\"", ", \"")
 }
@@ -102,7 +102,7 @@ fn csv(points: i64) -> String {
     })
 }
 
-/// With a date and a time of day that people read, and decimal commas.
+/// Rewrites CSV with a date and a time of day that people read, and decimal commas.
 fn excel(text: &str) -> String {
     let mut out = String::from("Datum;Zeit;host;region;usage;idle\r\n");
     for (at, row) in text.lines().skip(1).enumerate() {

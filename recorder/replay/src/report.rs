@@ -32,7 +32,7 @@ pub struct Progress {
 /// What a replay did.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Summary {
-    /// Per topic, in the recording's order.
+    /// A summary of each topic, in the recording's order.
     pub topics: Vec<TopicSummary>,
     pub samples: u64,
     pub rounds: u64,

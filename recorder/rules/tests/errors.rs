@@ -2,7 +2,7 @@
 
 use tidewire_rules::Rules;
 
-/// Its fifth line calls a function that does not exist.
+/// The script's fifth line calls a function that does not exist.
 const SCRIPT: &str = "\
 rules:
 - table: pump

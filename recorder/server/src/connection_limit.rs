@@ -56,7 +56,7 @@ impl ConnectionActivity {
         requests.changed = Instant::now();
     }
 
-    /// Since when the connection is idle, if that is long enough to evict it.
+    /// The time since which the connection has been idle, if that is long enough to evict it.
     fn idle_since(&self) -> Option<Instant> {
         let BusyRequests { count, changed } = *self.requests.lock();
         (count <= 0 && changed.elapsed() >= MIN_IDLE).then_some(changed)

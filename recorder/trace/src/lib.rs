@@ -64,7 +64,7 @@ pub struct Stretch {
 /// What totals need to know of a stretch in which the value changed.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
-    /// For how many ns the value was unknown.
+    /// The time for which the value was unknown, in ns.
     pub unknown: i64,
     /// The mean over the time with a known value, if each value holds until the next reading.
     pub step_mean: f64,

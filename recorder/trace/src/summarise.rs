@@ -118,7 +118,7 @@ fn summarise(knots: &[Knot], growth: f64, has_states: bool) -> Stretch {
 #[derive(Default)]
 struct StretchSums {
     has_states: bool,
-    /// For how long the value was known.
+    /// The time for which the value was known.
     known_ns: i64,
     /// The integral over time, if each value holds until the next.
     step_area: f64,

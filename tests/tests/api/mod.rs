@@ -54,7 +54,7 @@ fn public_rust_items_stay() {
     check_snapshot("rust.txt", &(items.join("\n") + "\n"), lines);
 }
 
-/// Their Rust code is generated, so the sources do not show it.
+/// The Rust code of these types is generated, so the sources do not show it.
 #[test]
 fn shipped_types_stay() {
     let mut names = tidewire_types::registry().names();

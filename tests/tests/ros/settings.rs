@@ -97,12 +97,12 @@ const CASES: [Case; 9] = [
 /// A laptop with a link to each of three other hosts, and a folder with a recording.
 struct Site {
     laptop: Namespace,
-    /// Its listener has the default settings, like the laptop's.
+    /// This host's listener has the default settings, like the laptop's.
     robot: Namespace,
-    /// Its listener keeps to localhost, so it hears only writers that name it.
+    /// This host's listener keeps to localhost, so it hears only writers that name it.
     peer: Namespace,
-    /// Its listener keeps to localhost, and names the laptop. A robot that still calls a killed
-    /// node sends the same packets.
+    /// This host's listener keeps to localhost, and names the laptop. A robot that still calls a
+    /// killed node sends the same packets.
     caller: Namespace,
     folder: TempDir,
     shared_memory: TempDir,

@@ -172,7 +172,7 @@ fn nested_and_optional_members_of_an_unknown_type_can_be_queried() {
     assert_eq!(rows(&dir, sql), [-1, 0, 1].map(count));
 }
 
-/// Its key is known from discovery alone, and ownership is decided by instance.
+/// The topic's key is known from discovery alone, and ownership is decided by instance.
 #[test]
 fn an_exclusive_topic_of_an_unknown_type_is_recorded_from_its_owner() {
     let domain = free_domain();

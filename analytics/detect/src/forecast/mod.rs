@@ -39,7 +39,7 @@ const MAX_SAMPLES_PER_TURN: usize = 1024;
 pub struct ForecastNodeOptions {
     /// Topics, or patterns such as `*`.
     pub topics: Vec<String>,
-    /// Only these fields; empty: every numeric one.
+    /// The fields to forecast. If this is empty, all numeric ones are forecast.
     pub fields: Vec<String>,
     /// The forecast horizon, in values.
     pub steps: usize,

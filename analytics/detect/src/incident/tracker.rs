@@ -43,7 +43,7 @@ pub struct Incidents {
     history: VecDeque<Incident>,
     /// The last review of each incident.
     reviews: BTreeMap<String, Review>,
-    /// By collection point, the incidents that an anomaly may join.
+    /// The incidents that an anomaly may join, by collection point.
     recent: BTreeMap<String, Vec<RecentIncident>>,
     /// The number of anomalies that are or were withheld, and have not been released.
     withheld: u64,

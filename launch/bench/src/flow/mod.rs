@@ -62,7 +62,7 @@ pub struct Options {
     pub seconds: u32,
     /// The sample sizes for throughput, in bytes: at least 16.
     pub sizes: Vec<usize>,
-    /// Only measurements whose name contains this, and their baselines.
+    /// Only the measurements whose name contains this are run, with their baselines.
     pub only: String,
     /// Without it, ddsperf is looked for as by [`crate::dds::run`].
     pub ddsperf: Option<PathBuf>,

@@ -2,13 +2,13 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// From the writer to the reader, without Tidewire: the baseline.
+    /// Samples go from the writer to the reader, without Tidewire: the baseline.
     Direct,
-    /// From the writer into a recording.
+    /// Samples go from the writer into a recording.
     Record,
-    /// From that recording to the reader.
+    /// Samples go from that recording to the reader.
     Replay,
-    /// From the writer through two bridges to a reader in another domain.
+    /// Samples go from the writer through two bridges to a reader in another domain.
     Bridge(BridgeLog),
 }
 

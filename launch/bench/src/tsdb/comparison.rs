@@ -15,7 +15,7 @@ pub struct Comparison {
     pub figure: Figure,
     /// The median of each of the others.
     pub peers: BTreeMap<&'static str, f64>,
-    /// For queries: whether all returned the same results.
+    /// Whether all returned the same results, if this measures a query.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub agree: Option<bool>,
 }

@@ -56,7 +56,7 @@ pub struct Options {
     pub questions: usize,
     /// How long files must be unchanged for a database to count as settled.
     pub rest: Duration,
-    /// Only measurements whose name contains this.
+    /// Only the measurements whose name contains this are run.
     pub only: String,
 }
 

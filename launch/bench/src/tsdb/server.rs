@@ -202,7 +202,7 @@ impl Server {
 }
 
 impl Drop for Server {
-    /// Its data is thrown away, so it does not need a clean shutdown.
+    /// The server's data is thrown away, so it does not need a clean shutdown.
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();

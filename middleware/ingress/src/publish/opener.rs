@@ -30,7 +30,7 @@ const IDLE_PERIOD: Duration = Duration::from_millis(100);
 struct ClosedPort {
     port: Arc<WriterPort>,
     waiting_since: Instant,
-    /// Since when all participants in `wait_for` have had a reader of its topic.
+    /// The time since which all participants in `wait_for` have had a reader of its topic.
     all_discovered_since: Option<Instant>,
 }
 

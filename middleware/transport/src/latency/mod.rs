@@ -30,13 +30,13 @@ use crate::Latch;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Stage {
-    /// From when a source was due until it ran.
+    /// The time from when a source was due until it ran.
     Wake,
-    /// From when a sample was written until a reader took it.
+    /// The time from when a sample was written until a reader took it.
     Bus,
-    /// From when a reader took a sample until a detector had scored it.
+    /// The time from when a reader took a sample until a detector had scored it.
     Work,
-    /// From when a reader took a sample until a recorder had it on disk.
+    /// The time from when a reader took a sample until a recorder had it on disk.
     Disk,
 }
 

@@ -26,7 +26,7 @@ pub struct Expiring {
     /// A topic counts as a table of the default database.
     pub table: TableName,
     pub is_topic: bool,
-    /// Their times, in ns since the Unix epoch.
+    /// The times of the rows or samples, in ns since the Unix epoch.
     pub times: Range<i64>,
     /// None of them has a later journal seq.
     pub seq: u64,

@@ -23,7 +23,7 @@ use crate::replication::shards::{GroupId, MovedMarks, ShardMap, Shards, transfer
 
 /// Beyond this, a recorder forgets the series that it has parsed for all groups.
 const MAX_STAGED_SERIES: usize = 200_000;
-/// For how long one batch asks the other groups for the types of new fields.
+/// The time for which one batch asks the other groups for the types of new fields.
 const COLUMNS_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[doc(hidden)]

@@ -46,7 +46,7 @@ struct Tally {
     /// Only the counters are kept here. `to_stats` fills in the tracks and the values.
     counters: ReaderStats,
     tracks: HashMap<Guid, Track>,
-    /// By the instance's key.
+    /// The last value of each instance, by its key.
     last_values: HashMap<String, LastValue>,
 }
 

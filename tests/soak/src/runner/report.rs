@@ -28,7 +28,7 @@ pub struct Report {
     /// Messages of the failed checks.
     pub failures: Vec<String>,
     audits: u64,
-    /// By role and process id, since a restarted process counts from zero.
+    /// The totals by role and process id, since a restarted process counts from zero.
     totals: BTreeMap<(String, u32), SampleTotals>,
     longest_write_ms: LongestWrites,
 }

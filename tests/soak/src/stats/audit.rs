@@ -31,7 +31,7 @@ pub struct Snapshot {
     pub dds: bool,
     /// Whether it was stopped or started since the last audit.
     pub disturbed: bool,
-    /// Its longest pause since the last audit.
+    /// The node's longest pause since the last audit.
     pub frozen: Duration,
     /// What it wrote.
     pub written: Vec<WriterStats>,

@@ -83,7 +83,7 @@ pub(super) struct Client {
     bytes_to_discard: usize,
     keep_alive: Duration,
     last_ping: Instant,
-    /// Since when a ping has been unanswered while reading.
+    /// The time since which a ping has been unanswered while reading.
     silent_since: Option<Instant>,
 }
 

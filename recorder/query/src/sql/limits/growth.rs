@@ -36,7 +36,7 @@ pub(super) enum Growth {
     Repeat,
     /// As many elements as the second argument says, of the size of the third.
     Resize,
-    /// From the first argument to the second, in steps of the third.
+    /// The values from the first argument to the second, in steps of the third.
     Range,
     /// The third argument in the place of each occurrence of the second in the first.
     Replace,

@@ -131,7 +131,7 @@ fn frame_rows(function: &dyn WindowExpr) -> usize {
     }
 }
 
-/// At least the bytes of the largest value of a column; 0 for numbers and times.
+/// An upper bound on the bytes of the largest value of a column; 0 for numbers and times.
 pub(super) fn widest_value(array: &ArrayRef) -> usize {
     match array.data_type() {
         DataType::Utf8 => longest(array.as_string::<i32>().offsets()),
@@ -172,7 +172,7 @@ fn widest_list<O: OffsetSizeTrait>(lists: &GenericListArray<O>) -> usize {
     longest(lists.offsets()).saturating_mul(element).min(values.get_buffer_memory_size())
 }
 
-/// At least the rows that a column becomes when it is unnested to any depth.
+/// An upper bound on the rows that a column becomes when it is unnested to any depth.
 fn unnested_rows(array: &ArrayRef) -> usize {
     let nested = match array.data_type() {
         DataType::List(_) => unnested_rows(&used_values(array.as_list::<i32>())),

@@ -193,8 +193,8 @@ impl TimeRange {
         tightest(&self.upper, least)
     }
 
-    /// Until when the last value holds: the end of the range, but not in the future. NULL if it
-    /// ends with its row.
+    /// The time until which the last value holds: the end of the range, but not in the future. NULL
+    /// if it ends with its row.
     pub fn held_until(&self) -> Result<Expr> {
         let now = cast(now(), time_type());
         Ok(match self.upper[..] {

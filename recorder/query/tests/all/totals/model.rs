@@ -49,7 +49,7 @@ pub struct Statement {
     condition: Condition,
     /// The queried seconds after noon.
     range: Option<Range<i64>>,
-    /// For how many seconds a reading counts at most.
+    /// The longest time for which a reading counts, in seconds.
     max_gap: Option<i64>,
 }
 

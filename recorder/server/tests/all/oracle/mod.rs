@@ -126,7 +126,7 @@ fn groups_equal_the_model_after_one_is_lost_and_restored() {
     explore(TWO_GROUPS, seeds, generate_lost_groups);
 }
 
-/// Its first rows are older than any shard map.
+/// The cluster's first rows are older than any shard map.
 #[test]
 fn a_cluster_that_gains_groups_equals_the_model() {
     let seeds = 1;

@@ -57,7 +57,7 @@ pub struct Node {
 pub struct StoppedNode {
     pub dir: PathBuf,
     pub group: String,
-    /// Its address in a cluster, if it is in one.
+    /// The node's address in a cluster, if it is in one.
     pub address: Option<SocketAddr>,
     /// The member through which it joins.
     pub join: Option<SocketAddr>,

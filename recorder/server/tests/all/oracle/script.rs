@@ -150,7 +150,7 @@ pub enum Correction {
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
     Down,
-    /// Its clock is ahead by this time.
+    /// The node's clock is ahead by this time.
     WrongClock(i64),
     /// It crashes after this many file operations, most often within an entry.
     Crash(usize),

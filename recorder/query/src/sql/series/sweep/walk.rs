@@ -85,7 +85,7 @@ struct LatestReading {
 pub(super) struct Walk {
     pub sweep: Arc<Sweep>,
     pub ledger: Ledger,
-    /// Until when the last value of a series holds. `None` if it ends with its row.
+    /// The time until which the last value of a series holds. `None` if it ends with its row.
     held_until: Option<i64>,
     /// There is one track for each total.
     tracks: Vec<Track>,

@@ -25,7 +25,7 @@ pub(super) struct AggregateCall {
     /// The arguments, then the keys of its `ORDER BY`.
     pub args: Vec<Expr>,
     pub filter: Option<Expr>,
-    /// Its state, if that of many rows is just their count, sum or extreme.
+    /// The aggregate's state, if that of many rows is just their count, sum or extreme.
     pub plain_state: Option<Vec<StateField>>,
     /// Set if the statistics of a block can stand in for its rows.
     pub statistic: Option<BlockStatistic>,

@@ -12,7 +12,7 @@ use super::words::{keyword, precedes_name};
 enum QueryProgress {
     /// Nothing has been read, or only a set operator.
     Start,
-    /// In `WITH` or after `EXPLAIN`, where the query is still to come.
+    /// The tokens are in `WITH` or after `EXPLAIN`, where the query is still to come.
     Preamble,
     /// The query began with `FROM`, and has no `SELECT` so far.
     AwaitsSelect,
