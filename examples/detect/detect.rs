@@ -11,28 +11,27 @@ async fn main() -> anyhow::Result<()> {
     let bus = Participant::builder().name("hot").build()?;
     let reader = bus.reader::<Temperature>("temperature", &Qos::sensor_data())?;
     let writer = bus.writer::<Anomaly>("anomaly", &Qos::event())?;
-    let (mut hot, mut interrupted) = (HashSet::new(), std::pin::pin!(tokio::signal::ctrl_c()));
+    let mut hot = HashSet::new();
+    let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
     loop {
         let sample = tokio::select! {
             sample = reader.recv() => sample?,
             _ = &mut interrupted => return Ok(()),
         };
-        let (Temperature { point, celsius }, now) = (sample.data, sample.info.source_time);
+        let Temperature { point, celsius } = sample.data;
+        let now = sample.info.source_time;
         if celsius <= limit {
             hot.remove(&point);
         } else if hot.insert(point.clone()) {
-            let (topic, model, score) = ("temperature".into(), "too_hot".into(), celsius - limit);
-            let (start_ns, end_ns, fields) = (now, now, vec!["celsius".into()]);
-            let threshold = 0.0;
             writer.write(&Anomaly {
                 point,
-                topic,
-                start_ns,
-                end_ns,
-                score,
-                threshold,
-                fields,
-                model,
+                topic: "temperature".into(),
+                start_ns: now,
+                end_ns: now,
+                score: celsius - limit,
+                threshold: 0.0,
+                fields: vec!["celsius".into()],
+                model: "too_hot".into(),
             })?;
         }
     }

@@ -12,7 +12,8 @@ fn main() -> anyhow::Result<()> {
     let join = |name| Participant::builder().name(name).build();
     let folder = std::env::args().nth(1).context("give a folder")?;
     let store = Store::open(&folder, StoreOptions::default())?;
-    let (all, types) = (CaptureOptions::default(), tidewire_types::registry());
+    let all = CaptureOptions::default();
+    let types = tidewire_types::registry();
     let recorder = Recorder::start(&join("recorder")?, store, all, types)?;
 
     let writer = join("rig")?.writer::<Temperature>("temperature", &Qos::reliable())?;

@@ -9,7 +9,8 @@
 //! ```
 //! let profile = tidewire_qos::load("Event")?;
 //! assert_eq!(profile.name(), "tidewire::Event");
-//! let (writer, reader) = (profile.writer_qos("alarms"), profile.reader_qos("alarms"));
+//! let writer = profile.writer_qos("alarms");
+//! let reader = profile.reader_qos("alarms");
 //! assert!(tidewire_qos::check(&writer, &reader).is_empty());
 //! # Ok::<(), tidewire_qos::QosError>(())
 //! ```

@@ -5,7 +5,8 @@
 //! use tidewire_resources::place::{Capacity, choose};
 //!
 //! let mut hosts = [Capacity { processors: 0.5, memory: 8 << 30 }, Capacity { processors: 3.0, memory: 1 << 30 }];
-//! let (small, large) = (Resources::default(), Resources { memory: Some(2 << 30), ..Resources::default() });
+//! let small = Resources::default();
+//! let large = Resources { memory: Some(2 << 30), ..Resources::default() };
 //! assert_eq!((choose(&hosts, &small), choose(&hosts, &large)), (Some(1), Some(0)));
 //! hosts[1].take(&Resources { cpu: Some(2.8), ..small }, None);
 //! assert_eq!(choose(&hosts, &small), Some(0));

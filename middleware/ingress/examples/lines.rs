@@ -30,12 +30,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
 /// Lines a second, from the first byte until the ingress has written the last one.
 fn run(fields: usize) -> Result<f64, Box<dyn std::error::Error>> {
-    let (dir, domain) = (tempfile::tempdir()?, free_domain());
+    let dir = tempfile::tempdir()?;
+    let domain = free_domain();
     let transports = Transports { dds: false, shm: true };
     let join = |name: &str| {
         Participant::builder().domain(domain).name(name).transports(transports).build()
     };
-    let (bus, desk, socket) = (join("ingress")?, join("desk")?, dir.path().join("in"));
+    let bus = join("ingress")?;
+    let desk = join("desk")?;
+    let socket = dir.path().join("in");
     let listen = vec![format!("line+unix://{}", socket.display())];
     let ingress = Running::start(&bus, IngressOptions { listen, ..IngressOptions::default() })?;
     let text = lines(fields);

@@ -18,12 +18,14 @@ const SAMPLES: usize = 5_000;
 fn main() -> Result<(), Failure> {
     println!("{:>8} {:>12} {:>12} {:>7}", "bytes", "ours ns", "iceoryx2 ns", "ratio");
     for len in [64, 1024, 64 << 10] {
-        let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+        let mut ours = Vec::new();
+        let mut theirs = Vec::new();
         for _ in 0..ROUNDS {
             ours.push(tidewire(len)?);
             theirs.push(raw(len)?);
         }
-        let (ours, theirs) = (median(&mut ours), median(&mut theirs));
+        let ours = median(&mut ours);
+        let theirs = median(&mut theirs);
         println!("{len:>8} {ours:>12} {theirs:>12} {:>7.2}", ours as f64 / theirs as f64);
     }
     Ok(())

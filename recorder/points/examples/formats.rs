@@ -16,7 +16,8 @@ const HOSTS: i64 = 100;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
     let mut number = |default| arguments.next().map_or(Ok(default), |text| text.parse::<i64>());
-    let (points, rounds) = (number(5000)?, number(200)?);
+    let points = number(5000)?;
+    let rounds = number(200)?;
     let wanted = arguments.next().unwrap_or_default();
     let table = CsvOptions {
         measurement: "cpu".into(),
@@ -46,7 +47,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     ];
     println!("{:32}{:>12}{:>12}{:>14}", "", "bytes/point", "ns/point", "points/s");
     for (name, format, bytes) in formats.into_iter().filter(|(name, ..)| name.contains(&wanted)) {
-        let (heads, registry) = (Heads::default(), Arc::default());
+        let heads = Heads::default();
+        let registry = Arc::default();
         let mut times = Vec::new();
         for _ in 0..rounds {
             let begun = used();

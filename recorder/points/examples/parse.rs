@@ -17,13 +17,16 @@ const BATCH: usize = 5000;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
     let mut number = |default: usize| arguments.next().map_or(Ok(default), |text| text.parse());
-    let (hosts, batches) = (number(100)?, number(400)?);
+    let hosts = number(100)?;
+    let batches = number(400)?;
     let texts = batches_of_lines(hosts, batches.min(100));
     let dir = tempfile::tempdir()?;
     let store = Store::open(dir.path(), StoreOptions::default())?;
     let heads = Heads::default();
-    let (mut parsing, mut writing) = (Duration::ZERO, Duration::ZERO);
-    let (start, begun) = (Instant::now(), used(ClockId::ProcessCPUTime));
+    let mut parsing = Duration::ZERO;
+    let mut writing = Duration::ZERO;
+    let start = Instant::now();
+    let begun = used(ClockId::ProcessCPUTime);
     let mut last = 0;
     for text in texts.iter().cycle().take(batches) {
         let start = used(ClockId::ThreadCPUTime);
@@ -37,7 +40,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         writing += used(ClockId::ThreadCPUTime) - parsed;
     }
     store.wait(last)?;
-    let (wall, all) = (start.elapsed(), used(ClockId::ProcessCPUTime) - begun);
+    let wall = start.elapsed();
+    let all = used(ClockId::ProcessCPUTime) - begun;
     let bytes: usize = texts.iter().cycle().take(batches).map(String::len).sum();
     let lines = (batches * BATCH) as f64;
     let each = |time: Duration| time.as_secs_f64() * 1e9 / lines;

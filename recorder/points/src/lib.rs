@@ -13,7 +13,8 @@
 //! use tidewire_points::{Heads, Lines, Target};
 //! use tidewire_table::Batch;
 //!
-//! let (heads, registry) = (Heads::default(), Arc::default());
+//! let heads = Heads::default();
+//! let registry = Arc::default();
 //! let mut lines = Lines::new(&heads, Batch::new(registry), Target::default());
 //! lines.read(b"tide,gauge=pier level=1.25 1700000000000000000\ntide level=\n", true);
 //! let (batch, report) = lines.end();

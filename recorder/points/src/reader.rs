@@ -65,7 +65,8 @@ impl Format {
 /// use tidewire_points::{Format, Heads, Reader, Target};
 /// use tidewire_table::Batch;
 ///
-/// let (heads, registry) = (Heads::default(), Arc::default());
+/// let heads = Heads::default();
+/// let registry = Arc::default();
 /// let mut reader = Reader::new(&Format::Json, &heads, Batch::new(registry), Target::default());
 /// let text = br#"{"measurement": "tide", "value": 1.25}
 /// {"measurement": "tide", "value": 1.2"#;

@@ -57,7 +57,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         if let Some(rules) = &engine {
             store.set_write_hook(Arc::new(RuleEngine::new(rules)));
         }
-        let (heads, mut reading, mut writing) = (Heads::default(), Duration::ZERO, Duration::ZERO);
+        let heads = Heads::default();
+        let mut reading = Duration::ZERO;
+        let mut writing = Duration::ZERO;
         for text in texts.iter().cycle().take(BATCHES) {
             let start = used();
             let mut lines = Lines::new(&heads, store.batch(), Target::default());
@@ -66,11 +68,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             assert_eq!(report.taken, BATCH as u64, "{report}");
             let read = used();
             store.write(batch)?;
-            (reading, writing) = (reading + read - start, writing + used() - read);
+            reading += read - start;
+            writing += used() - read;
         }
         store.close()?;
         let each = |time: Duration| time.as_secs_f64() * 1e9 / (BATCH * BATCHES) as f64;
-        let (read, write) = (each(reading), each(writing));
+        let read = each(reading);
+        let write = each(writing);
         let rate = 1e9 / (read + write);
         println!(
             "{name}: read {read:.0} ns, rules and write {write:.0} ns a row; {rate:.0} rows/s"

@@ -36,7 +36,8 @@ use crate::samples::TopicChecker;
 ///
 /// let mut batch = store.batch();
 /// let rows = batch.rows(&TableName::new("tide"));
-/// let (pier, level) = (rows.series([("gauge", "pier")]), rows.column("level", Value::Float(0.0).kind()));
+/// let pier = rows.series([("gauge", "pier")]);
+/// let level = rows.column("level", Value::Float(0.0).kind());
 /// for (time, value) in [(1, 1.5), (2, 99.0)] {
 ///     rows.set(level, Value::Float(value));
 ///     rows.end(pier, time);
@@ -132,7 +133,8 @@ impl RuleEngine {
     ///
     /// let rules = "rules: [{field: t, convert: {from: °F, to: °C}}]";
     /// let engine = Arc::new(RuleEngine::new(&Rules::parse("rules.yaml", rules, ".".as_ref())?));
-    /// let (heads, registry) = (Heads::default(), engine.registry());
+    /// let heads = Heads::default();
+    /// let registry = engine.registry();
     /// let mut reader = Reader::new(&Format::Lines, &heads, Batch::new(registry), Target::default());
     /// reader.read(b"room t=212 7\n", true);
     /// engine.try_on(&mut reader.end().0, &mut |row| {

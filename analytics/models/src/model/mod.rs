@@ -15,7 +15,8 @@
 //! // Cut the rows of a sensor that swings a little into windows.
 //! let window = WindowSpec { length: 16, hop: 4, lateness: 0, ..WindowSpec::default() };
 //! let series = SeriesKey::new("level", "tank1", "");
-//! let (mut cutter, mut profile) = (Windows::new(window.clone())?, SeriesProfile::default());
+//! let mut cutter = Windows::new(window.clone())?;
+//! let mut profile = SeriesProfile::default();
 //! let mut windows = Vec::new();
 //! for i in 0..2_000_i64 {
 //!     let value = (i as f64 * 0.4).sin() + 0.1 * (i as f64 * 1.7).sin();

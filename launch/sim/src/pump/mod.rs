@@ -9,7 +9,8 @@
 //! use tidewire_sim::pump::{Options, Pump};
 //!
 //! let options = Options { seed: 1, ..Options::default() };
-//! let (mut a, mut b) = (Pump::new(&options), Pump::new(&options));
+//! let mut a = Pump::new(&options);
+//! let mut b = Pump::new(&options);
 //! assert!((0..500).all(|_| a.vibration() == b.vibration()), "one seed, one signal");
 //! ```
 

@@ -30,7 +30,9 @@ const RESPONSE_DELAY: Duration = Duration::from_millis(100);
 ///
 /// let domain = tidewire_bus::testing::free_domain();
 /// let bus = |name: &str| Participant::builder().domain(domain).name(name).build();
-/// let (plant, console, server) = (bus("plant")?, bus("console")?, bus("server")?);
+/// let plant = bus("plant")?;
+/// let console = bus("console")?;
+/// let server = bus("server")?;
 /// let topic = RawTopic::new("state", "State", false);
 /// let qos = Qos { durability: Durability::Transient, ..Qos::event() };
 ///

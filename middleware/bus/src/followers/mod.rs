@@ -18,7 +18,8 @@
 //!
 //! let domain = tidewire_bus::testing::free_domain();
 //! let bus = |name: &str| Participant::builder().domain(domain).name(name).build();
-//! let (plant, recorder) = (bus("plant")?, bus("recorder")?);
+//! let plant = bus("plant")?;
+//! let recorder = bus("recorder")?;
 //! let _follower = recorder.follow_topics(&["plant/*"], &["plant/camera"])?;
 //!
 //! let topic = RawTopic::new("plant/log", "Line", false);

@@ -181,7 +181,8 @@ impl ReadCondition {
 /// use tidewire_bus::Participant;
 ///
 /// let bus = Participant::builder().domain(tidewire_bus::testing::free_domain()).build()?;
-/// let (set, stop) = (bus.wait_set(), bus.guard_condition());
+/// let set = bus.wait_set();
+/// let stop = bus.guard_condition();
 /// set.attach(&stop)?;
 /// let waiting = { let stop = stop.clone(); std::thread::spawn(move || stop.set_trigger_value(true)) };
 /// assert!(set.wait(std::time::Duration::from_secs(10))[0] == stop);

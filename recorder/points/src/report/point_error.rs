@@ -13,7 +13,8 @@ pub const TOO_OLD: &str = "the point is older than its retention policy keeps";
 /// use tidewire_points::{Format, Heads, Reader, Target};
 /// use tidewire_table::Batch;
 ///
-/// let (heads, batch) = (Heads::default(), Batch::new(Default::default()));
+/// let heads = Heads::default();
+/// let batch = Batch::new(Default::default());
 /// let mut reader = Reader::new(&Format::Json, &heads, batch, Target::default());
 /// reader.read(br#"{"measurement": "tide", "fields": {"level": []}}"#, true);
 /// let (_, report) = reader.end();

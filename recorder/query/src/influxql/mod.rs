@@ -13,7 +13,8 @@
 //! let store = Arc::new(Store::open(dir.path(), StoreOptions::default())?);
 //! let mut batch = store.batch();
 //! let rows = batch.rows(&TableName::new("cpu"));
-//! let (host, usage) = (rows.series([("host", "a")]), rows.column("usage", Kind::Float));
+//! let host = rows.series([("host", "a")]);
+//! let usage = rows.column("usage", Kind::Float);
 //! for second in 0..10 {
 //!     rows.set(usage, Value::Float(second as f64));
 //!     rows.end(host, second * 1_000_000_000);

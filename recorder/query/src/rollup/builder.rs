@@ -50,7 +50,8 @@ pub struct Spec {
 /// let store = Arc::new(Store::open(dir.path(), Default::default())?);
 /// let mut batch = store.batch();
 /// let rows = batch.rows(&TableName::new("pump"));
-/// let (oslo, celsius) = (rows.series([("site", "oslo")]), rows.column("celsius", Kind::Float));
+/// let oslo = rows.series([("site", "oslo")]);
+/// let celsius = rows.column("celsius", Kind::Float);
 /// for second in 0..120 {
 ///     rows.set(celsius, Value::Float(second as f64));
 ///     rows.end(oslo, second * 1_000_000_000);

@@ -9,7 +9,8 @@
 //! use tidewire_store::checkpoint::{Checkpoint, Companion};
 //! use tidewire_store::{Store, StoreOptions};
 //!
-//! let (dir, scratch) = (tempfile::tempdir()?, tempfile::tempdir()?);
+//! let dir = tempfile::tempdir()?;
+//! let scratch = tempfile::tempdir()?;
 //! let store = Store::open(dir.path(), StoreOptions::default())?;
 //! std::fs::write(dir.path().join("notes.txt"), "new bearing")?;
 //! let companions = [Companion::File("notes.txt")];

@@ -10,13 +10,15 @@
 //!
 //! let dir = tempfile::tempdir()?;
 //! let open = |name| Store::open(dir.path().join(name), StoreOptions::default());
-//! let (one, other) = (open("one")?, open("other")?);
+//! let one = open("one")?;
+//! let other = open("other")?;
 //! let (sender, receiver) = mpsc::channel();
 //! one.on_flush(Some(Arc::new(move |packed| sender.send(packed).unwrap())));
 //! for store in [&one, &other] {
 //!     let mut batch = store.batch();
 //!     let rows = batch.rows(&TableName::new("tide"));
-//!     let (pier, level) = (rows.series([("gauge", "pier")]), rows.column("level", Value::Float(0.0).kind()));
+//!     let pier = rows.series([("gauge", "pier")]);
+//!     let level = rows.column("level", Value::Float(0.0).kind());
 //!     rows.set(level, Value::Float(1.5));
 //!     rows.end(pier, 1_000);
 //!     store.apply_batch(batch)?;

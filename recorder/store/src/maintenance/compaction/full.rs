@@ -37,7 +37,8 @@ pub struct Compacted {
 /// for time in 0..3 {
 ///     let mut batch = store.batch();
 ///     let rows = batch.rows(&TableName::new("tide"));
-///     let (pier, level) = (rows.series([]), rows.column("level", Value::Float(0.0).kind()));
+///     let pier = rows.series([]);
+///     let level = rows.column("level", Value::Float(0.0).kind());
 ///     rows.set(level, Value::Float(1.5));
 ///     rows.end(pier, time);
 ///     store.write(batch)?;
