@@ -3,10 +3,12 @@
 
 use std::path::Path;
 
+use tidewire_csv::CsvError;
+
 use crate::ImportError;
 use crate::content::{DetectedFile, FileContent};
 use crate::file_name::extension;
-use crate::rows::{Kind, kind};
+use crate::rows::{Kind, RowsError, kind};
 
 /// A member with one of these extensions is meant as data, so it is an error if it cannot be
 /// imported.
@@ -39,6 +41,40 @@ fn has_data_extension(member: &Path) -> bool {
     DATA_EXTENSIONS.contains(&extension(member).as_str())
 }
 
+/// What a reader has looked for in vain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum MissingContent {
+    /// A Parquet or Arrow file has only a schema.
+    Rows,
+    /// The beginning of a text has at most a header.
+    DataLines,
+    TimeColumn,
+    JsonObjects,
+}
+
+impl MissingContent {
+    /// Only the wording tells these cases apart. [`RowsError`] and [`CsvError`] are released as
+    /// exhaustive enums, so a variant for each would break the programs that match on them.
+    ///
+    /// IMPORTANT: the phrases must match the messages of `rows` and `tidewire-csv`.
+    fn from_error_text(error: &ImportError) -> Option<Self> {
+        let ImportError::Rows(error) = error else { return None };
+        // The path is left out, since a file may have any name.
+        let (RowsError::File { what, .. } | RowsError::Text(CsvError::Place { what, .. })) = error
+        else {
+            return None;
+        };
+        match what.as_str() {
+            "it has no rows" => Some(Self::Rows),
+            "the file is empty" | "no rows below the header" => Some(Self::DataLines),
+            _ if what.starts_with("no line of it is an object") => Some(Self::JsonObjects),
+            // The reader of annotated CSV puts the line's number first.
+            _ if what.contains("no column holds a time") => Some(Self::TimeColumn),
+            _ => None,
+        }
+    }
+}
+
 /// Returns why a member or a sheet that failed with `error` is merely skipped, or `None` if it is
 /// data and the error stands. For a sheet, `member` is `None`.
 pub fn reason(
@@ -53,19 +89,17 @@ pub fn reason(
         return Some("it has no data");
     }
 
-    // IMPORTANT: the public errors of `rows` and `tidewire-csv` have no variants for these cases,
-    // so the phrases must match their messages.
-    let message = error.to_string();
-    let is_empty_text =
-        message.contains("the file is empty") || message.contains("no rows below the header");
-    if message.contains("it has no rows") || (is_empty_text && detected.head_is_whole_file()) {
+    let missing = MissingContent::from_error_text(error);
+    let is_empty_text = missing == Some(MissingContent::DataLines) && detected.head_is_whole_file();
+    if missing == Some(MissingContent::Rows) || is_empty_text {
         return Some("it has no rows");
     }
     if member.is_some_and(has_data_extension) {
         return None;
     }
     let is_sheet = member.is_none();
-    if message.contains("no column holds a time") && (is_sheet || !looks_like_table(&detected.head))
+    if missing == Some(MissingContent::TimeColumn)
+        && (is_sheet || !looks_like_table(&detected.head))
     {
         return Some("no column holds a time; `--time` names one");
     }
@@ -73,7 +107,7 @@ pub fn reason(
     let is_other_content = match detected.content {
         FileContent::Unknown => true,
         FileContent::Rows(Kind::Csv) => !looks_like_table(&detected.head),
-        FileContent::Rows(Kind::Json) => message.contains("no line of it is an object"),
+        FileContent::Rows(Kind::Json) => missing == Some(MissingContent::JsonObjects),
         _ => false,
     };
     is_other_content.then_some("it is not a table")
@@ -96,4 +130,18 @@ fn looks_like_table(head: &[u8]) -> bool {
         let mut equal_runs = separator_counts.chunk_by(|one, other| one == other);
         equal_runs.any(|run| run.len() * 2 >= lines.len())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_file_is_not_taken_for_its_error() {
+        let empty = RowsError::file(Path::new("a.parquet"), "it has no rows");
+        let damaged = RowsError::unreadable(Path::new("it has no rows.parquet"), "it is cut off");
+
+        assert_eq!(MissingContent::from_error_text(&empty.into()), Some(MissingContent::Rows));
+        assert_eq!(MissingContent::from_error_text(&damaged.into()), None);
+    }
 }

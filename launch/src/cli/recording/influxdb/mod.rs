@@ -120,18 +120,25 @@ fn check_args(args: &import::Args) -> Result<InfluxUrl, Usage> {
 fn plan(source: &InfluxServer, selection: &Selection) -> anyhow::Result<Plan> {
     let plan = Plan::of(source, selection);
     let server = source.client.server();
-    // `CopyError` has the HTTP status only at the start of its text.
-    let error = plan.as_ref().err().map(ToString::to_string).unwrap_or_default();
+    let status = plan.as_ref().err().and_then(http_status_in_text);
     let plan = plan.with_context(|| format!("cannot copy {server}"));
-    match error.get(.."HTTP 400".len()) {
-        Some("HTTP 401" | "HTTP 403") => plan.remedy(
+    match status {
+        Some(401 | 403) => plan.remedy(
             "set INFLUX_USERNAME and INFLUX_PASSWORD to those of a user who may read the databases",
         ),
-        Some("HTTP 400") if server.starts_with("http:") => {
+        Some(400) if server.starts_with("http:") => {
             plan.remedy("if the server uses TLS, write influxdbs://")
         }
         _ => plan,
     }
+}
+
+/// The status with which the server has refused a request. The released [`ClientError::Refused`]
+/// holds only a text, such as `HTTP 401: authorization failed`.
+fn http_status_in_text(error: &CopyError) -> Option<u16> {
+    let CopyError::Refused(text) = error else { return None };
+    let status = text.strip_prefix("HTTP ")?.split(':').next()?;
+    status.parse().ok()
 }
 
 struct InfluxServer {

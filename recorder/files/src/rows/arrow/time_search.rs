@@ -47,7 +47,7 @@ pub fn find(path: &Path, arrays: &[NamedArray], options: &Options) -> Result<Row
             }
             // No part was added. The user should still learn of a column that might have been one.
             notes = combined.choice_notes;
-            notes.retain(|note| note.contains("is read as a value"));
+            notes.retain(|note| is_about_omitted_part(note));
         }
     }
 
@@ -60,6 +60,12 @@ pub fn find(path: &Path, arrays: &[NamedArray], options: &Options) -> Result<Row
         return RowTimes::parsed(path, arrays, &options);
     }
     read_directly(path, arrays, index, options, notes)
+}
+
+/// Whether a note names a column that was left out of the time. `tidewire-csv` gives its notes only
+/// as text.
+fn is_about_omitted_part(note: &str) -> bool {
+    note.contains("is read as a value")
 }
 
 fn best_typed_column(arrays: &[NamedArray], requested: &[String]) -> Option<usize> {

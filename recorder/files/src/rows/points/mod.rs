@@ -219,9 +219,10 @@ impl PointImport<'_, '_> {
     fn reject(&mut self, mut error: PointError, lines_before: u64) -> Result<(), RowsError> {
         // Taking the parser's number also keeps it out of the message.
         let number = error.line.take().map_or(self.text.line_number, |line| line + lines_before);
-        let reason = match &*error.reason {
-            TOO_OLD => common::POINT_WITHOUT_TIME.to_owned(),
-            _ => error.to_string(),
+        let reason = if lacks_time(&error) {
+            common::POINT_WITHOUT_TIME.to_owned()
+        } else {
+            error.to_string()
         };
         self.sink.rejects.add(number, reason, &String::from_utf8_lossy(self.text.line(number)))
     }
@@ -239,6 +240,12 @@ impl PointImport<'_, '_> {
         self.sink.report_progress(self.text.line_number);
         Ok(())
     }
+}
+
+/// Whether a point was rejected for having [`NO_TIME`]. A [`PointError`] has its reason only as
+/// text, so this compares it with the constant that the parser uses.
+fn lacks_time(error: &PointError) -> bool {
+    error.reason == TOO_OLD
 }
 
 fn begins_with_directive(piece: &[u8]) -> bool {

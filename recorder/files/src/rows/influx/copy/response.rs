@@ -185,10 +185,15 @@ fn parse_chunk(line: &[u8]) -> Result<ResponseChunk<'_>, QueryError> {
 fn check_server_error(chunk: &ResponseChunk<'_>) -> Result<(), CopyError> {
     let statement_error = chunk.results.iter().find_map(|result| result.error.as_ref());
     let Some(error) = statement_error.or(chunk.error.as_ref()) else { return Ok(()) };
-    if SHUTDOWN_ERRORS.iter().any(|phrase| error.contains(phrase)) {
+    if is_shutdown(error) {
         return Err(CopyError::Unreachable(shown(error)));
     }
     Err(CopyError::Refused(shown(error)))
+}
+
+/// InfluxDB's errors have no codes, so only the text tells that it is shutting down.
+fn is_shutdown(error: &str) -> bool {
+    SHUTDOWN_ERRORS.iter().any(|phrase| error.contains(phrase))
 }
 
 fn broke_off(detail: &str) -> CopyError {
