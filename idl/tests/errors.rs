@@ -213,6 +213,53 @@ fn a_long_chain_of_structs_does_not_overflow_the_stack() {
     assert!(error.contains("types nest deeper than 64 at `S64`"), "{error}");
 }
 
+/// Defines `T0` as `long`, and each type up to `T{depth}` as a sequence or an array of the last.
+fn nested_typedefs(depth: usize) -> String {
+    let mut text = "typedef long T0;\n".to_owned();
+    for inner in 0..depth {
+        let outer = inner + 1;
+        text += &match inner % 2 {
+            0 => format!("typedef sequence<T{inner}> T{outer};\n"),
+            _ => format!("typedef T{inner} T{outer}[1];\n"),
+        };
+    }
+    text
+}
+
+#[test]
+fn a_long_chain_of_typedefs_is_an_error_only_where_it_is_used() {
+    let typedefs = nested_typedefs(20_000);
+
+    let error = error_text("a.idl", &format!("{typedefs} struct Deep {{ T20000 x; }};"));
+    assert!(error.contains("types nest deeper than 64"), "{error}");
+
+    let shallow = format!("{typedefs} struct Shallow {{ T10 x; }};");
+    TypeRegistry::new().add_str("a.idl", &shallow).unwrap();
+}
+
+#[test]
+fn long_chains_of_aliases_and_constants_are_resolved() {
+    let mut text = "typedef long T0; const T0 C0 = 0;\n".to_owned();
+    for last in 0..10_000 {
+        let next = last + 1;
+        text += &format!("typedef T{last} T{next}; const T{next} C{next} = C{last} + 1;\n");
+    }
+    text += "struct S { sequence<T10000, C10000> x; };";
+
+    TypeRegistry::new().add_str("a.idl", &text).unwrap();
+}
+
+#[test]
+fn the_search_for_a_key_ends_in_a_cycle_of_bases() {
+    let mut types = TypeRegistry::new();
+    types.add_str("a.idl", "struct A { long a; };").unwrap();
+    let cycle = "struct B : A { long b; };\nstruct A : B { long c; };\n#pragma keylist B id\n";
+
+    let error = types.add_str("b.idl", cycle).unwrap_err().to_string();
+
+    assert!(error.contains("`B` has no member `id`"), "{error}");
+}
+
 #[test]
 fn a_descriptor_cannot_hide_its_depth_by_using_inner_types_first() {
     // Each struct holds the one before it, and `All` lists them all, innermost first.

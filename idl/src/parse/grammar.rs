@@ -3,6 +3,7 @@
 //! Modules, typedefs and constants are parsed here, and the other kinds are dispatched by their
 //! keyword. After an error the broken definition is skipped, and parsing goes on with the next.
 
+use std::iter::successors;
 use std::rc::Rc;
 
 use super::annotate::Annotations;
@@ -10,6 +11,7 @@ use super::cursor::{ParseResult, Parser, Reported};
 use super::lexer::TokenKind;
 use super::scope::Symbol;
 use super::{Constant, NamedConstant};
+use crate::cdr::plan::MAX_DEPTH;
 use crate::descriptor::TypeRef;
 use crate::fixed::FixedType;
 
@@ -130,6 +132,7 @@ impl Parser<'_> {
         let ty = self.annotated_type(annotations, doc)?;
         loop {
             let (name, span, ty) = self.declarator("the new type's name", ty.clone())?;
+            let ty = limit_depth(ty);
             let alias = self.define(&name, span, Symbol::Typedef(ty.clone()))?;
             if let TypeRef::Named(target) = ty
                 && target != alias
@@ -170,6 +173,25 @@ impl Parser<'_> {
         let full_name = self.define(&name, span, Symbol::Constant(value.clone()))?;
         self.parsed.constants.push(NamedConstant { name: full_name, ty, value });
         Ok(())
+    }
+}
+
+/// Keeps only the innermost [`MAX_DEPTH`] sequences and arrays of a typedef's type.
+///
+/// Each typedef of a chain may wrap the one before it, and cloning or dropping a type recurses once
+/// per level, so a long chain would overflow the stack. A shortened type never describes a sample:
+/// it is still too deep for the codec, so a struct or union that uses it is reported. A typedef
+/// that is not used is no error.
+fn limit_depth(ty: TypeRef) -> TypeRef {
+    let levels: Vec<&TypeRef> = successors(Some(&ty), |outer| element_type(outer)).collect();
+    let depth = levels.len() - 1;
+    if depth > MAX_DEPTH { levels[depth - MAX_DEPTH].clone() } else { ty }
+}
+
+fn element_type(ty: &TypeRef) -> Option<&TypeRef> {
+    match ty {
+        TypeRef::Sequence { element, .. } | TypeRef::Array { element, .. } => Some(element),
+        _ => None,
     }
 }
 

@@ -118,7 +118,9 @@ impl Parser<'_> {
     /// Makes a member of `owner` or of a base a key. `None` if there is none, or it is optional.
     fn mark_member(&mut self, owner: &str, name: &str) -> Option<MarkedMember> {
         let mut current = owner.to_owned();
-        loop {
+        // A text that redefines a known struct can make it its own ancestor, which is only reported
+        // later. Without such a cycle, no type is visited twice.
+        for _ in 0..self.parsed.types.len() {
             let Definition::Struct { base, members, .. } = self.parsed.types.get_mut(&current)?
             else {
                 return None;
@@ -135,6 +137,7 @@ impl Parser<'_> {
             }
             current = base.clone()?;
         }
+        None
     }
 }
 
