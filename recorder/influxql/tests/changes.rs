@@ -95,6 +95,20 @@ fn deleting_finds_series_and_times() {
 }
 
 #[test]
+fn an_error_lists_no_tags_for_a_table_without_any() {
+    let mut server = Server::with_small_chunks();
+    server.write("autogen", "m v=1 1", "s");
+
+    let deletion = parse_one("DELETE FROM m WHERE host != 'a'");
+    let error = affected(&deletion, &server.snapshot(), &Options::default()).unwrap_err();
+
+    assert_eq!(
+        error.to_string(),
+        "there is no tag `host`, so nothing is deleted; there are none at all"
+    );
+}
+
+#[test]
 fn a_formula_of_tags_selects_no_series() {
     let mut server = Server::with_small_chunks();
     server.write("autogen", "m,a=x,b=y v=1 1\nm,a=y,b=x v=2 2", "s");

@@ -39,6 +39,7 @@ fn unknown_name(what: &str, name: &str, known: &[String], may_be_string: bool) -
     const MAX_LISTED_NAMES: usize = 24;
     let mut help = match tidewire_text::suggest::nearest(name, known.iter().map(String::as_str)) {
         Some(near) => format!("did you mean `{near}`? there are: "),
+        _ if known.is_empty() => "there are none at all".to_owned(),
         _ if may_be_string => format!("write '{name}' if it is a string; there are: "),
         _ => "there are: ".to_owned(),
     };

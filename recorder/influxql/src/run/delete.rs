@@ -19,7 +19,7 @@ pub struct Affected {
     pub measurement: String,
     /// Numbers of series, ascending.
     pub series: Vec<usize>,
-    /// In nanoseconds since the Unix epoch.
+    /// The times are in nanoseconds since the Unix epoch.
     pub times: RangeInclusive<i64>,
 }
 
@@ -102,13 +102,14 @@ fn reject_unknown_tags(condition: &Expr, known_tags: BTreeSet<String>) -> Result
             first_unknown.get_or_insert(name);
         }
     });
-    match first_unknown {
-        Some(name) => Err(QueryError::new(
-            format!("there is no tag `{name}`, so nothing is deleted"),
-            format!("there are: {}", Vec::from_iter(known_tags).join(", ")),
-        )),
-        None => Ok(()),
-    }
+    let Some(name) = first_unknown else { return Ok(()) };
+
+    let help = if known_tags.is_empty() {
+        "there are none at all".to_owned()
+    } else {
+        format!("there are: {}", Vec::from_iter(known_tags).join(", "))
+    };
+    Err(QueryError::new(format!("there is no tag `{name}`, so nothing is deleted"), help))
 }
 
 /// The time range of a `DELETE` or `DROP SERIES` statement, and its condition on tags. It reads no
