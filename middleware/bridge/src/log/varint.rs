@@ -9,6 +9,9 @@ use bytes::{Buf, Bytes};
 /// Each byte holds seven bits of the number, the lowest first. This bit says that another follows.
 const CONTINUES: u8 = 0x80;
 
+/// Nine bytes hold this many bits, which leaves a single bit of a `u64` for the tenth.
+const TENTH_BYTE_SHIFT: u32 = 63;
+
 #[inline]
 pub fn put_varint(out: &mut Vec<u8>, mut number: u64) {
     while number >= u64::from(CONTINUES) {
@@ -21,14 +24,18 @@ pub fn put_varint(out: &mut Vec<u8>, mut number: u64) {
 #[inline]
 pub fn take_varint(bytes: &mut Bytes) -> Option<u64> {
     let mut number = 0;
-    for shift in (0..64).step_by(7) {
+    for shift in (0..TENTH_BYTE_SHIFT).step_by(7) {
         let byte = bytes.try_get_u8().ok()?;
         number |= u64::from(byte & !CONTINUES) << shift;
         if byte & CONTINUES == 0 {
             return Some(number);
         }
     }
-    None
+
+    match bytes.try_get_u8().ok()? {
+        highest_bit @ (0 | 1) => Some(number | (u64::from(highest_bit) << TENTH_BYTE_SHIFT)),
+        _ => None,
+    }
 }
 
 #[inline]
@@ -44,4 +51,31 @@ pub fn take_bytes(bytes: &mut Bytes) -> Option<Bytes> {
         return None;
     }
     Some(bytes.split_to(len))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_read_as_they_were_written() {
+        for number in [0, 127, 128, (1 << 63) - 1, 1 << 63, u64::MAX] {
+            let mut encoded = Vec::new();
+            put_varint(&mut encoded, number);
+            let mut bytes = Bytes::from(encoded);
+
+            assert_eq!(take_varint(&mut bytes), Some(number));
+            assert!(bytes.is_empty());
+        }
+    }
+
+    #[test]
+    fn a_tenth_byte_that_overflows_is_refused() {
+        for tenth in 2..=u8::MAX {
+            let mut encoded = vec![CONTINUES; 9];
+            encoded.extend([tenth, 0]);
+
+            assert_eq!(take_varint(&mut Bytes::from(encoded)), None, "{tenth}");
+        }
+    }
 }
