@@ -35,7 +35,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 /// An entry of the log that lets the replicas expire data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpiryOrder {
-    /// In ns since the Unix epoch.
+    /// The time is in ns since the Unix epoch.
     pub time: i64,
     /// The leader's rules. They are not in the log, so a replica may have outdated ones.
     pub rules: Vec<Rule>,
