@@ -16,7 +16,7 @@ pub enum Line<'a> {
     Row(Row, &'a [&'a str]),
     /// A line that should be a row, but is invalid.
     Wrong {
-        /// Its line number, from 1.
+        /// Lines are numbered from 1.
         line: u64,
         /// What is wrong with it.
         what: String,

@@ -74,7 +74,7 @@ pub enum TypeObjectError {
     /// A type it refers to is missing.
     #[error("`{0}` is not described; load the IDL that defines it")]
     Unknown(String),
-    /// Its hash would differ from other vendors' for the same IDL.
+    /// The type's hash would differ from other vendors' for the same IDL.
     #[error(
         "`{0}` has typedefs, @nested, @autoid(HASH) or others of which the description keeps nothing; types \
          that contain it are matched by name"

@@ -17,7 +17,9 @@
 //! remote writer, and no intake reads a proxy, so there are no loops.
 //!
 //! A *feed* is the log of one site's writers that share a topic, a type and a QoS. A *peer* is a
-//! site that the bridge keeps samples for, and a *run* is one start of a bridge.
+//! site that the bridge keeps samples for, and a *run* is one start of a bridge. The *intake*
+//! subscribes to this site's topics, and an *outlet* is the thread that publishes one feed of
+//! another site here.
 //!
 //! Start reading at [`run_with`]. `log` has the feeds and their two storages, `link` the protocol
 //! between two sites, `bus` the readers and writers within one, and `routes` decides what goes

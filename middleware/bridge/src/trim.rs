@@ -110,7 +110,7 @@ fn first_awaited(context: &BridgeContext, feed: &Feed) -> u64 {
         return u64::MAX;
     }
 
-    // An outlet that fails is not merely slow.
+    // A consumer at this site that fails is not merely slow.
     let first_unpublished = match context.known_position(feed) {
         Some(position) if position.error.lock().is_none() => position.index(),
         _ => u64::MAX,

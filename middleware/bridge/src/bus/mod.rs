@@ -4,8 +4,9 @@
 //!   hands its samples to the `inlet` of its feed. `ros` finds a writer's node and type, a
 //!   `throttle` limits the rate, `stall` breaks deadlocks, and `backfill` adds what the bridge has
 //!   missed.
-//! - Inwards, `outlets` starts an `outlet` for each feed of another site. That publishes through a
-//!   `proxy` for each remote writer, which is a local writer with the same type and QoS.
+//! - Inwards, `outlets` starts an `outlet` for each feed of another site: a thread that publishes
+//!   the feed here. It has a `proxy` for each remote writer, which is a local writer with the same
+//!   type and QoS.
 
 pub mod backfill;
 mod inlet;

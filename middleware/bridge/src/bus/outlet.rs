@@ -1,4 +1,4 @@
-//! Publishes one feed of another site on this site's bus.
+//! An *outlet* is the publisher of one feed of another site on this site's bus.
 //!
 //! Each outlet has a thread, which blocks while a reader is full. Samples wait in the log
 //! meanwhile, and the outlet's *position* says how far it has come.

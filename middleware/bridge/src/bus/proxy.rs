@@ -1,9 +1,9 @@
 //! A proxy: a writer at this site that stands for one of another site, with its type, QoS and
 //! collection point.
 //!
-//! Its DDS writers are created on first use. They never give up on a RELIABLE reader, since samples
-//! can wait in the log. A *follower* is a program, such as a recorder, that has announced that it
-//! will read the topic.
+//! A proxy's DDS writers are created on first use. They never give up on a RELIABLE reader, since
+//! samples can wait in the log. A *follower* is a program, such as a recorder, that has announced
+//! that it will read the topic.
 
 use std::time::{Duration, Instant};
 

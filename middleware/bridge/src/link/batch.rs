@@ -28,7 +28,8 @@ const ZSTD_LEVEL: i32 = 1;
 pub const MAX_BATCH_BYTES: usize = 260 << 20;
 
 pub struct Batch {
-    /// The feed's description, which only the first batch of a lane has.
+    /// The feed's description. Only the first batch of live samples and the first of the backlog
+    /// have it.
     pub meta: Option<FeedMeta>,
     /// The feed's writers, if they have changed.
     pub writers: Option<WriterList>,

@@ -1,7 +1,8 @@
 //! The protocol between two sites.
 //!
 //! - A `sender` reads `batch`es from the logs, and sends them in `message`s at the rate that its
-//!   `pacer` allows. It has a `track` for each feed.
+//!   `pacer` allows. It has a `track` for each feed, with two streams of batches called *lanes*:
+//!   one for live samples, and one for the backlog.
 //! - The other site's `receiver` appends them to its logs, and acknowledges them.
 //! - `transport` runs a sender and a receiver for each site, over the zenoh session that `connect`
 //!   opens.

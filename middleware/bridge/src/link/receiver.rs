@@ -5,9 +5,10 @@
 //! ends the session with a refusal, after which the site resends what was not acknowledged as being
 //! on disk.
 //!
-//! A message has *fragments* of batches, which are put together in their *lane*. Each feed has a
-//! *track* of two lanes. The receiver reports an *interest* for a track to pause it, or to say that
-//! its topic has no reader here.
+//! A message has *fragments* of batches, which are put together in their *lane*, an ordered stream
+//! within the session. Each feed has a *track* of two lanes, for live samples and for the backlog.
+//! The receiver reports an *interest* for a track to pause it, or to say that its topic has no
+//! reader here.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;

@@ -78,7 +78,7 @@ pub struct Site {
 pub struct Behind {
     /// The number of samples.
     pub samples: u64,
-    /// Their approximate size in the log.
+    /// The approximate size of those samples in the log.
     pub bytes: u64,
     /// When the oldest of them came to this bridge.
     pub since: Option<i64>,
