@@ -3,7 +3,7 @@
 //!
 //! A store appends samples to its *journal*, and later *seals* them into data files, the *parts*.
 //! With the options `lazy()` nothing is sealed until a test asks, and `abandon` leaves a store as a
-//! kill would. Damage is looked at in three ways: by `verify`, by a reader, and by the recovery that
+//! kill would. Damage is seen in three ways: by `verify`, by a reader, and by the recovery that
 //! runs when a store opens.
 
 use std::fs;
