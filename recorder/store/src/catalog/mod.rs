@@ -164,7 +164,8 @@ impl Catalog {
         let mut invalid_records = Vec::new();
         let walk = segment::walk(bytes, HEADER, 0, None, |offset, record| {
             if let Err(error) = catalog.apply(record) {
-                invalid_records.push(Damage { offset, what: error.to_string(), lost: 0 });
+                let what = error.to_string();
+                invalid_records.push(Damage { offset, what, lost: 0, first_lost: None });
             }
         });
 

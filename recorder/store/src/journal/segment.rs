@@ -109,19 +109,22 @@ pub struct Damage {
     pub what: String,
     /// How many samples and batches of rows are lost.
     pub lost: u64,
+    /// The seq of the first of them, if any is lost.
+    pub first_lost: Option<u64>,
 }
 
 impl Damage {
     /// Damage that has cost the records after the seq `last_read`, up to the seq `last_written`.
     fn between(offset: u64, cause: &str, last_read: u64, last_written: u64) -> Self {
         let lost = last_written.saturating_sub(last_read);
-        let what = if lost == 0 {
-            format!("{cause}; no sample is missing")
-        } else {
-            let first_lost = last_read + 1;
-            format!("{cause}; {lost} samples are lost (journal seq {first_lost} to {last_written})")
+        let first_lost = (lost > 0).then(|| last_read + 1);
+        let what = match first_lost {
+            None => format!("{cause}; no sample is missing"),
+            Some(first) => {
+                format!("{cause}; {lost} samples are lost (journal seq {first} to {last_written})")
+            }
         };
-        Self { offset, what, lost }
+        Self { offset, what, lost, first_lost }
     }
 }
 

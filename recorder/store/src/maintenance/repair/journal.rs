@@ -105,11 +105,11 @@ impl Repair<'_> {
         }
 
         // The first record may be intact but for its payload. It is trusted if it has the first
-        // lost seq, which only the gap's description tells.
+        // lost seq.
         let body = segment.bytes.get(gap.offset as usize + PREFIX..).unwrap_or_default();
         if body.len() > SAMPLE_FIXED && body[0] == SAMPLE_KIND {
             let seq = u64_at(body, SEQ_OFFSET);
-            if gap.what.contains(&format!("journal seq {seq} to ")) {
+            if gap.first_lost == Some(seq) {
                 damage.names.extend(self.topic_name(u32_at(body, SERIES_OFFSET)));
                 damage.include_time(u64_at(body, SOURCE_TIME_OFFSET) as i64);
                 return damage;
