@@ -34,7 +34,8 @@ impl Reading {
     ///
     /// let file = tempfile::NamedTempFile::new()?;
     /// std::fs::write(&file, "time,level\n2026-05-01,1.5\n2026-05-02,low\n2026-05-03,2.5\nend of file\n")?;
-    /// let (mut rows, mut wrong) = (0, Vec::new());
+    /// let mut rows = 0;
+    /// let mut wrong = Vec::new();
     /// let below = Reading::open(file.path(), &Options::default())?.each(&mut |line| {
     ///     match line {
     ///         Line::Row(..) => rows += 1,

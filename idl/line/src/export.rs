@@ -48,7 +48,8 @@ impl Context {
 /// use tidewire_line::export::{Export, Part};
 ///
 /// let mut text = &b"# DDL\nCREATE DATABASE plant\n# CONTEXT-DATABASE: plant\npump flow=1 1\n"[..];
-/// let (mut export, mut parts) = (Export::default(), Vec::new());
+/// let mut export = Export::default();
+/// let mut parts = Vec::new();
 /// while !text.is_empty() {
 ///     let (part, length) = export.part(text);
 ///     parts.push(part);

@@ -26,7 +26,8 @@
 //!
 //! let mut batch = store.batch();
 //! let rows = batch.rows(&TableName::new("weather"));
-//! let (oslo, degrees) = (rows.series([("city", "oslo")]), rows.column("degrees", Value::Float(0.0).kind()));
+//! let oslo = rows.series([("city", "oslo")]);
+//! let degrees = rows.column("degrees", Value::Float(0.0).kind());
 //! rows.set(degrees, Value::Float(21.5));
 //! rows.end(oslo, 1_700_000_000_000_000_000);
 //! store.write(batch)?; // committed by a quorum: here, by the only recorder

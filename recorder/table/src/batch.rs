@@ -40,7 +40,8 @@ const MAX_COLUMN_GROWTH: usize = 8;
 ///
 /// let mut batch = Batch::new(Arc::new(Registry::default()));
 /// let rows = batch.rows(&TableName::new("weather"));
-/// let (oslo, temperature) = (rows.series([("city", "oslo")]), rows.column("temperature", Value::Float(0.0).kind()));
+/// let oslo = rows.series([("city", "oslo")]);
+/// let temperature = rows.column("temperature", Value::Float(0.0).kind());
 /// rows.set(temperature, Value::Float(21.5));
 /// rows.end(oslo, 1_700_000_000_000_000_000);
 /// assert_eq!(batch.len(), 1);
@@ -107,7 +108,8 @@ impl Batch {
     /// use std::sync::Arc;
     /// use tidewire_table::{Batch, Registry, TableName};
     ///
-    /// let (registry, pay) = (Arc::new(Registry::default()), TableName::new("pay"));
+    /// let registry = Arc::new(Registry::default());
+    /// let pay = TableName::new("pay");
     /// let mut batch = Batch::new(registry.clone()).restrict(|table| table.name == "cpu");
     /// let rows = batch.rows(&pay);
     /// rows.end(rows.series([("who", "a")]), 1);

@@ -57,7 +57,8 @@ impl Batch {
     ///
     /// let mut batch = Batch::new(Default::default());
     /// let rows = batch.rows(&TableName::new("trades"));
-    /// let (series, size) = (rows.series([]), rows.column("size", Kind::Integer));
+    /// let series = rows.series([]);
+    /// let size = rows.column("size", Kind::Integer);
     /// for value in [100, 200] {
     ///     rows.set(size, Value::Integer(value));
     ///     rows.end(series, 7);

@@ -52,11 +52,13 @@ impl Batch {
     /// use std::sync::Arc;
     /// use tidewire_table::{Batch, Kind, Registry, TableName, Value};
     ///
-    /// let (registry, tide) = (Arc::new(Registry::default()), TableName::new("tide"));
+    /// let registry = Arc::new(Registry::default());
+    /// let tide = TableName::new("tide");
     /// registry.watch(|table| table.name == "tide");
     /// let mut batch = Batch::new(registry);
     /// let rows = batch.rows(&tide);
-    /// let (pier, level) = (rows.series([("gauge", "pier")]), rows.column("level", Kind::Float));
+    /// let pier = rows.series([("gauge", "pier")]);
+    /// let level = rows.column("level", Kind::Float);
     /// rows.set(level, Value::Float(1.5));
     /// rows.end(pier, 7);
     ///

@@ -23,7 +23,8 @@
 //! let store = Store::open_tiered(dir.path().join("run1"), Default::default(), TIERS)?;
 //! let mut batch = store.batch();
 //! let rows = batch.rows(&TableName::new("tide"));
-//! let (pier, level) = (rows.series([("gauge", "pier")]), rows.column("level", Kind::Float));
+//! let pier = rows.series([("gauge", "pier")]);
+//! let level = rows.column("level", Kind::Float);
 //! rows.set(level, Value::Float(1.5));
 //! rows.end(pier, 1_700_000_000_000_000_000);
 //! store.write(batch)?;

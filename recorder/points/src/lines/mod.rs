@@ -36,7 +36,8 @@ use slow::{ParsedLine, SlowParser};
 /// use tidewire_points::{Heads, Lines, Target};
 /// use tidewire_table::Batch;
 ///
-/// let (heads, registry) = (Heads::default(), Arc::default());
+/// let heads = Heads::default();
+/// let registry = Arc::default();
 /// let mut lines = Lines::new(&heads, Batch::new(registry), Target { unit: 1_000_000_000, ..Target::default() });
 /// let text = b"tide level=1.25 1700000000\ntide level=1.5 17000";
 /// let read = lines.read(text, false);

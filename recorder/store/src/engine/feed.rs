@@ -46,7 +46,8 @@ impl FeedEvent {
 /// let feed = store.subscribe();
 /// let mut batch = store.batch();
 /// let rows = batch.rows(&TableName::new("weather"));
-/// let (oslo, degrees) = (rows.series([("city", "oslo")]), rows.column("degrees", Value::Float(0.0).kind()));
+/// let oslo = rows.series([("city", "oslo")]);
+/// let degrees = rows.column("degrees", Value::Float(0.0).kind());
 /// rows.set(degrees, Value::Float(21.5));
 /// rows.end(oslo, 1_700_000_000_000_000_000);
 /// store.write(batch)?;

@@ -13,7 +13,8 @@
 //! let registry = Arc::new(Registry::default());
 //! let mut batch = Batch::new(registry.clone());
 //! let rows = batch.rows(&TableName::new("tide"));
-//! let (pier, level) = (rows.series([("gauge", "pier")]), rows.column("level", Value::Float(0.0).kind()));
+//! let pier = rows.series([("gauge", "pier")]);
+//! let level = rows.column("level", Value::Float(0.0).kind());
 //! for hour in 0..24 {
 //!     rows.set(level, Value::Float(hour as f64 / 10.0));
 //!     rows.end(pier, hour * 3_600_000_000_000);

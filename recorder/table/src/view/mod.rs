@@ -65,7 +65,8 @@ impl Layer {
 ///
 /// let mut batch = Batch::new(Arc::default());
 /// let rows = batch.rows(&TableName::new("tide"));
-/// let (pier, level) = (rows.series([("gauge", "pier")]), rows.column("level", Value::Float(0.0).kind()));
+/// let pier = rows.series([("gauge", "pier")]);
+/// let level = rows.column("level", Value::Float(0.0).kind());
 /// for hour in 0..24 {
 ///     rows.set(level, Value::Float(hour as f64));
 ///     rows.end(pier, hour);
@@ -73,7 +74,8 @@ impl Layer {
 /// let (table, run) = batch.into_runs().remove(0);
 ///
 /// let view = TableView::new(table, vec![Layer::Run(Arc::new(run))]);
-/// let (series, fields) = ([pier], [0]);
+/// let series = [pier];
+/// let fields = [0];
 /// let request = ReadRequest { times: 6..=8, ..ReadRequest::new(&series, &fields) };
 /// let mut found = Vec::new();
 /// view.read(&request, &mut |_, piece| {
