@@ -17,6 +17,7 @@ use crate::index::lmdb::pages::{PageError, PageFile};
 use crate::maintenance::verify::VerifyReport;
 use crate::maintenance::verify::block::{BlockFault, check_block_data};
 use crate::maintenance::verify::v1_env::verify_v1_env;
+use crate::samples::block::decode::MISSING_TYPE;
 use crate::samples::{BlockHeader, Encoding};
 use crate::v1::key::INDEX;
 use crate::v1::{
@@ -101,7 +102,7 @@ impl Repair<'_> {
 
         if damage.is_empty() {
             // Rewriting the v1 environment would not bring a lost type back.
-            let lacks_type = |problem: &Problem| problem.what.contains("its topic has no type");
+            let lacks_type = |problem: &Problem| problem.what.contains(MISSING_TYPE);
             if report.problems.iter().all(lacks_type) {
                 return Ok(());
             }

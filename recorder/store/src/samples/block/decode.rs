@@ -21,6 +21,9 @@ use crate::journal::record::array_at;
 /// No more than this is reserved for payloads on the word of a header, which may be damaged.
 const MAX_RESERVED_BYTES: u64 = 1 << 20;
 
+/// The block itself may be intact, so a repair has to tell this error from the others.
+pub const MISSING_TYPE: DecodeError = "the block is columnar but its topic has no type";
+
 /// The samples of a block by source time and arrival, with one array per field.
 #[derive(Debug)]
 pub struct Decoded {
@@ -163,7 +166,7 @@ pub fn rows_of(
     let (ends, payload) = match header.encoding {
         Encoding::Raw => streams.texts(count)?,
         Encoding::Columnar => {
-            let plan = plan.ok_or("the block is columnar but its topic has no type")?;
+            let plan = plan.ok_or(MISSING_TYPE)?;
             join_payloads(header, &mut streams, plan)?
         }
     };
