@@ -123,17 +123,17 @@ mod tests {
         assert_eq!(name(ours.as_fd()), me);
     }
 
-    /// Set for the process that runs the test below inside a PID namespace.
-    const INSIDE: &str = "TIDEWIRE_TEST_INSIDE";
+    /// The ingress, whose standard input is a socket to a client that it cannot see.
+    fn accept_an_invisible_client() {
+        let stdin = std::io::stdin();
+        AllowedPeers::new(&IngressOptions::default()).check(stdin.as_fd()).unwrap();
+        println!("{}", name(stdin.as_fd()));
+    }
 
-    /// This process is the client, and the ingress one that does not see it.
+    /// This process is the client, and the ingress runs in a new PID namespace.
     #[test]
     fn a_client_of_another_pid_namespace_may_connect() {
-        if std::env::var_os(INSIDE).is_some() {
-            let stdin = std::io::stdin();
-            assert_eq!(name(stdin.as_fd()), format!("a process of user {}", geteuid().as_raw()));
-            return AllowedPeers::new(&IngressOptions::default()).check(stdin.as_fd()).unwrap();
-        }
+        let ingress = tidewire_skip::ChildProgram::new(accept_an_invisible_client);
         let inside = |program: &str| {
             let mut command = Command::new("unshare");
             command.args(["--pid", "--fork", program]);
@@ -142,15 +142,13 @@ mod tests {
         if !inside("true").output().is_ok_and(|output| output.status.success()) {
             return tidewire_skip::skip!("a PID namespace takes root and the program unshare");
         }
-        let test = "unix::peer::tests::a_client_of_another_pid_namespace_may_connect";
+
         let (theirs, _ours) = UnixStream::pair().unwrap();
-        let output = inside(std::env::current_exe().unwrap().to_str().unwrap())
-            .args(["--exact", test])
-            .env(INSIDE, "1")
-            .stdin(OwnedFd::from(theirs))
-            .output()
-            .unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && said.contains("1 passed"), "{output:?}");
+        let mut command = inside(std::env::current_exe().unwrap().to_str().unwrap());
+        let output = ingress.append_to(&mut command).stdin(OwnedFd::from(theirs)).output().unwrap();
+
+        assert!(output.status.success(), "{output:?}");
+        let last_line = format!("\na process of user {}\n", geteuid().as_raw());
+        assert!(output.stdout.ends_with(last_line.as_bytes()), "{output:?}");
     }
 }
