@@ -186,6 +186,7 @@ fn a_writer_whose_readers_are_all_here_sends_no_dds_data() {
         assert_eq!(recv_first_word(&remote_reader), i);
     }
     assert_eq!(writer.dds_data_written(), 100);
+    // A copy over DDS would not be ordered with a later sample in shared memory.
     settle();
     assert!(local_reader.take().unwrap().is_none() && remote_reader.take().unwrap().is_none());
     assert_eq!((local_reader.lost(), remote_reader.lost()), (0, 0));

@@ -46,6 +46,8 @@ fn participants_are_listed_once_on_any_transport() {
     let shm_only = join(domain, "a", SHM);
     let both = join(domain, "b", BOTH);
     let watcher = join(domain, "c", BOTH);
+    let writer_events = DdsEvents::of(&watcher, BOTH);
+    let reader_events = DdsEvents::of(&watcher, BOTH);
     let topic = unkeyed_topic("shared");
     let qos = Qos::reliable();
     let writer = shm_only.raw_writer(&topic, &qos).unwrap();
@@ -62,7 +64,10 @@ fn participants_are_listed_once_on_any_transport() {
     until("all of them", || {
         find_topic().is_some_and(|topic| (topic.writers.len(), topic.readers.len()) == (2, 1))
     });
-    settle();
+    writer_events
+        .wait_for("the writer over DDS", |event| matches!(event, Event::WriterFound { .. }));
+    reader_events
+        .wait_for("the reader over DDS", |event| matches!(event, Event::ReaderFound { .. }));
 
     let found = find_topic().unwrap();
     assert_eq!((found.writers.len(), found.readers.len(), found.keyed), (2, 1, false));
@@ -94,6 +99,7 @@ fn an_incompatible_pair_is_reported_and_exchanges_nothing() {
         assert!(offered.durability < requested.durability);
 
         writer.write_words(&[1]);
+        // The reader matches no writer, so no later sample can reach it.
         settle();
         assert!(reader.take().unwrap().is_none(), "{transports:?}");
     }

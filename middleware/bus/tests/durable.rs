@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, channel};
 
 use tidewire_bus::{
     DurabilityService, Guid, InstanceState, KeyHash, Participant, RawReader, Reader, Sample,
-    SampleInfo, Transports, now_ns, testing,
+    SampleInfo, Transports, Writer, now_ns, testing,
 };
 use tidewire_idl::{Encoding, TypeSupport};
 use tidewire_qos::Qos;
@@ -89,17 +89,13 @@ impl Drop for FakeService {
     }
 }
 
-/// Returns what comes until `last` does, and shortly after: a duplicate from a service is not
-/// ordered with the samples of a writer.
-fn take_up_to_and_settle(reader: &Reader<Temperature>, last: f64) -> Vec<f64> {
-    let mut received = Vec::new();
-    until("the last sample", || {
-        received.extend(drain_celsius(reader));
-        received.contains(&last)
-    });
-    settle();
-    received.extend(drain_celsius(reader));
-    received
+/// Asserts that a sample written now is the reader's next one. That shows the absence of duplicates
+/// once no service is answering the reader.
+#[track_caller]
+fn assert_nothing_follows(reader: &Reader<Temperature>, writer: &Writer<Temperature>) {
+    const MARKER: f64 = -1.0;
+    writer.write(&temperature(9, MARKER)).unwrap();
+    assert_eq!(take_celsius_up_to(reader, MARKER), [MARKER]);
 }
 
 #[test]
@@ -147,13 +143,15 @@ fn check_history_comes_first(transports: Transports, order: DestinationOrder, hi
     for i in 9..=12 {
         writer.write(&temperature(i % 2, i as f64)).unwrap();
     }
-    settle();
+    assert!(writer.wait_for_acknowledgments(TIMEOUT));
+    wait_for_data(&reader);
     assert_eq!(drain_celsius(&reader), NOTHING, "{transports:?} {order:?}");
 
     open_gate.send(()).unwrap();
     assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
     let all: Vec<f64> = (1..=12).map(f64::from).collect();
-    assert_eq!(take_up_to_and_settle(&reader, 12.0), all, "{transports:?} {order:?}");
+    assert_eq!(take_celsius_up_to(&reader, 12.0), all, "{transports:?} {order:?}");
+    assert_nothing_follows(&reader, &writer);
     assert_eq!(reader.lost(), 0);
 }
 
@@ -174,7 +172,7 @@ fn what_was_taken_before_a_service_came_is_not_followed_by_older_values() {
     let long_ago = now_ns() - 1_000_000_000;
     writer.write(&temperature(0, 50.0)).unwrap();
     for reader in &readers {
-        assert_eq!(take_up_to_and_settle(reader, 50.0), [50.0]);
+        assert_eq!(take_celsius_up_to(reader, 50.0), [50.0]);
     }
 
     let kept = vec![
@@ -209,18 +207,19 @@ fn a_departed_or_silent_service_blocks_no_reader_for_ever() {
     let reader = console.reader::<Temperature>("pumps", &transient_qos()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&temperature(0, 1.0)).unwrap();
-    settle();
+    wait_for_data(&reader);
     assert_eq!(drain_celsius(&reader), NOTHING);
     let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("the request times out");
     assert_eq!(sample.data.celsius, 1.0);
 
     // A waiting reader is also released when the service leaves.
     let second = console.reader::<Temperature>("pumps", &transient_qos()).unwrap();
-    settle();
+    wait_for_data(&second);
     assert_eq!(drain_celsius(&second), NOTHING, "it waits as the first did");
     drop(service);
     until("the service to be gone", || console.durability_services().is_empty());
-    assert_eq!(take_up_to_and_settle(&second, 1.0), [1.0]);
+    assert_eq!(take_celsius_up_to(&second, 1.0), [1.0]);
+    assert_nothing_follows(&second, &writer);
     assert!(!second.wait_for_historical_data(std::time::Duration::from_millis(50)).unwrap());
 }
 
@@ -283,7 +282,9 @@ fn two_services_and_readers_that_ask_for_less() {
     for qos in [transient_local, lossless_qos()] {
         let reader = console.reader::<Temperature>("pumps", &qos).unwrap();
         assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
-        settle();
+        // The services have answered a reader that came later.
+        let witness = console.reader::<Temperature>("pumps", &transient_qos()).unwrap();
+        assert!(witness.wait_for_historical_data(TIMEOUT).unwrap());
         assert_eq!(drain_celsius(&reader), NOTHING);
     }
 

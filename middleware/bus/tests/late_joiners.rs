@@ -32,6 +32,7 @@ fn take_at_least(reader: &Reader<Temperature>, count: usize) -> Vec<f64> {
 /// Takes a history of `count` samples, and asserts that nothing follows it.
 fn take_whole_history(reader: &Reader<Temperature>, count: usize) -> Vec<f64> {
     let received = take_at_least(reader, count);
+    // A copy over DDS would not be ordered with a later sample in shared memory.
     settle();
     assert!(reader.take().unwrap().is_none());
     received
@@ -76,8 +77,12 @@ fn a_late_joiner_gets_the_last_sample_of_every_instance() {
         writer.write(&temperature(7, 7.0)).unwrap();
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a live sample");
         assert_eq!(sample.data, temperature(7, 7.0), "{transports:?}");
-        settle();
-        assert!(reader.take().unwrap().is_none());
+        if transports == BOTH {
+            // A copy over DDS would not be ordered with a later sample in shared memory.
+            settle();
+        }
+        writer.write(&temperature(8, 8.0)).unwrap();
+        assert_eq!(take_celsius_up_to(&reader, 8.0), [8.0], "{transports:?}");
         assert_eq!(reader.lost(), 0);
     }
 }
@@ -114,7 +119,10 @@ fn a_volatile_reader_gets_nothing_old() {
 
         let reader = subscriber.raw_reader(&topic, &Qos::reliable()).unwrap();
         writer.wait_for_readers(1, TIMEOUT).unwrap();
-        settle();
+        if transports == BOTH {
+            // History over DDS would not be ordered with the new sample in shared memory.
+            settle();
+        }
         writer.write_words(&[9]);
 
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("the new one");

@@ -66,7 +66,7 @@ fn late_joiners_get_no_expired_history() {
             received.extend(drain_readings(&reader));
             received.iter().any(|(point, _)| point == "young")
         });
-        // On one transport, the old sample would have come first.
+        // On one transport, the old sample would have come first. Two are not ordered.
         if transports == BOTH {
             settle();
         }
@@ -185,8 +185,14 @@ fn the_instance_with_key_zero_is_one_like_others() {
         for writer in &writers {
             assert!(writer.wait_for_acknowledgments(TIMEOUT));
         }
-        settle();
-        drop(writers);
+        if transports == DDS {
+            // Each writer's last sample passes the filter, since it is the first of its instance.
+            for (keyval, writer) in (2..).zip(&writers) {
+                writer.write(&KeyedSeq { seq: 10, keyval, baggage: vec![] }).unwrap();
+            }
+        } else {
+            drop(writers);
+        }
 
         let mut received = Vec::new();
         let mut ended = BTreeSet::new();
@@ -200,13 +206,13 @@ fn the_instance_with_key_zero_is_one_like_others() {
                     }
                 }
             }
-            (transports == DDS && received.len() == 2) || ended.len() == 2
+            (received.contains(&2) && received.contains(&3)) || ended.len() == 2
         });
         received.sort_unstable();
 
         // The first sample of each instance passes the filter. The held one follows if the instance
         // ends.
-        let expected: &[u32] = if transports == DDS { &[0, 1] } else { &[0, 0, 1, 1] };
+        let expected: &[u32] = if transports == DDS { &[0, 1, 2, 3] } else { &[0, 0, 1, 1] };
         assert_eq!(received, expected);
         assert_eq!(ended.contains(&KeyHash::default()), transports == SHM);
     }
@@ -273,7 +279,7 @@ fn the_newest_value_comes_last_whichever_way_it_came() {
         }
         over_dds.write_at(&temperature("p", 1.0), time + 1).unwrap();
         assert!(over_dds.wait_for_acknowledgments(TIMEOUT));
-        settle();
+        wait_for_data(&reader);
 
         // The source time lies in the future, so the sample does not look as if it had waited.
         time += HOUR_NS;

@@ -99,6 +99,8 @@ fn a_local_writer_with_keep_all_waits_for_a_reader_that_spares_the_others() {
 
 #[cfg(feature = "cyclone")]
 mod over_dds {
+    use tidewire_bus::StatusMask;
+
     use super::*;
 
     /// With the large budget the reader only withholds acknowledgments. With the small one it also
@@ -169,7 +171,8 @@ mod over_dds {
         let mut other_queue = tidewire_memory::Charge::default();
         other_queue.set(MIB);
         writer.write(&numbered(0), 1, None).unwrap();
-        settle();
+        // Losses count only from a writer's first sample on.
+        until("the first sample", || reader.status_changes().contains(StatusMask::DATA_AVAILABLE));
         let written = write_until_blocked(&writer, 10 * SAMPLES_PER_MIB) + 1;
         until("the writer to owe samples", || reader.refused() > 0);
         assert_eq!(reader.lost(), 0);

@@ -165,7 +165,7 @@ mod cyclone {
             }
         }
 
-        // Nothing has crossed between the two groups.
+        // Nothing has crossed between the two groups, and no later sample can cross to show that.
         settle();
         assert!(reader.take().unwrap().is_none());
         assert!(stranger_readers.iter().all(|reader| reader.take().unwrap().is_none()));

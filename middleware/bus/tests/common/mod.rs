@@ -7,7 +7,8 @@ pub mod writing;
 use std::time::Duration;
 
 use tidewire_bus::{
-    Participant, RawReader, RawTopic, RawWriter, Reader, Sample, Transports, testing,
+    Event, Guid, Participant, RawReader, RawTopic, RawWriter, Reader, Sample, StatusMask,
+    Transports, testing,
 };
 use tidewire_qos::Qos;
 pub use tidewire_skip::{ChildProgram, KillOnDrop, until};
@@ -52,11 +53,43 @@ pub fn assert_nothing_more(reader: &RawReader, writer: &RawWriter) {
     assert_eq!(next.payload, marker, "a sample too many on {}", reader.topic());
 }
 
-/// Gives samples and discovery data in flight time to arrive.
+/// Waits until a sample has reached `reader`, without taking it.
+#[track_caller]
+pub fn wait_for_data(reader: &Reader<Temperature>) {
+    until("a sample", || reader.status_changes().contains(StatusMask::DATA_AVAILABLE));
+}
+
+/// What DDS discovery reports to a participant, which is often later than shared memory does.
+/// Statuses and listings are up to date when an event is reported.
+pub struct DdsEvents(Option<crossbeam_channel::Receiver<Event>>);
+
+impl DdsEvents {
+    /// Collects the events from now on.
+    pub fn of(participant: &Participant, transports: Transports) -> Self {
+        Self(transports.dds.then(|| participant.events()))
+    }
+
+    /// Skips events up to the wanted one. Without DDS it returns at once.
+    #[track_caller]
+    pub fn wait_for(&self, what: &str, is_wanted: impl Fn(Event) -> bool) {
+        if let Some(events) = &self.0 {
+            until(what, || events.try_iter().any(&is_wanted));
+        }
+    }
+
+    #[track_caller]
+    pub fn wait_for_match(&self, peer: Guid) {
+        self.wait_for(
+            "the match over DDS",
+            |event| matches!(event, Event::Matched { remote, .. } if remote == peer),
+        );
+    }
+}
+
+/// Gives an unwanted sample or match time to show, before a test asserts that there is none. A slow
+/// machine can then hide a defect, but not fail the test. Nothing that must happen may rely on it.
 ///
-/// Prefer a later sample, as in [`assert_nothing_more`]. This is for cases in which that proves
-/// nothing: the unwanted sample would come by another route, the reader matches no writer, or it
-/// must not take meanwhile.
+/// Prefer a later sample, as in [`assert_nothing_more`]. Each caller says why that proves nothing.
 pub fn settle() {
     std::thread::sleep(Duration::from_millis(300));
 }

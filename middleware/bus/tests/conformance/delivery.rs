@@ -11,7 +11,7 @@ use tidewire_qos::policy::{
 };
 use tidewire_qos::{Duration, Qos};
 
-use crate::common::{HOUR_NS, lossless_qos, settle, until};
+use crate::common::{HOUR_NS, lossless_qos, until};
 use crate::conformance::cases::Finding;
 use crate::conformance::harness::{AnyReader, AnyWriter, Combination, Instance};
 
@@ -41,7 +41,6 @@ pub fn best_effort(cell: &Combination<'_>) -> Finding {
     for value in 1..=5_000 {
         writer.write(Instance(0), value);
     }
-    settle();
     // The sockets may still be full of what other cases send, so write until a sample arrives.
     let mut received = Vec::new();
     until("one after the burst", || {
@@ -75,10 +74,8 @@ pub fn keep_last(cell: &Combination<'_>) -> Finding {
     let (writer, reader) = cell.matched_pair("last", &lossless_qos(), &requested).unwrap();
 
     for value in 1..=6 {
-        writer.write(Instance((value % 2) as u8), value);
+        cell.deliver_to(&reader, || writer.write(Instance((value % 2) as u8), value));
     }
-    writer.wait_for_acknowledgments();
-    settle();
 
     let received = reader.take_values_up_to(6);
     if cell.key_is_unknown() && !cell.is_shm() {
@@ -128,7 +125,6 @@ fn join_before_sixth_value(
     let reader = cell.reader(topic, &lossless_qos()).unwrap();
     writer.wait_for_matches(1);
     reader.wait_for_matches(1);
-    settle();
     writer.write(Instance(0), 6);
     (writer, reader)
 }
@@ -142,7 +138,6 @@ pub fn volatile(cell: &Combination<'_>) -> Finding {
     let second = cell.reader("new", &lossless_qos()).unwrap();
     writer.wait_for_matches(2);
     second.wait_for_matches(1);
-    settle();
     writer.write(Instance(0), 7);
     assert_eq!((reader.take_values_up_to(7), second.take_values_up_to(7)), (vec![7], vec![7]));
 
@@ -180,7 +175,6 @@ pub fn transient_local(cell: &Combination<'_>) -> Finding {
 
     let reader = cell.reader("old", &Qos { history: History::KeepAll, ..last.clone() }).unwrap();
     let mut received = reader.take_values_up_to(8);
-    settle();
     writer.write(Instance(0), 9);
     received.extend(reader.take_values_up_to(9));
     received.sort_unstable();
@@ -250,10 +244,8 @@ pub fn by_source(cell: &Combination<'_>) -> Finding {
     let last = Qos { history: History::KeepLast(1), ..ordered.clone() };
     let (writer, reader) = cell.matched_pair("ordered/last", &ordered, &last).unwrap();
     for (value, ns) in [(1, 10), (2, 30), (3, 20)] {
-        writer.write_at(Instance(1), value, start + ns);
+        cell.deliver_to(&reader, || writer.write_at(Instance(1), value, start + ns));
     }
-    writer.wait_for_acknowledgments();
-    settle();
     assert_eq!(reader.take_values_up_to(2), [2]);
     Finding::kept()
 }

@@ -9,7 +9,7 @@ use tidewire_bus::{DurabilityService, Participant, Sample};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{Durability, History};
 
-use crate::common::{lossless_qos, settle, until};
+use crate::common::{lossless_qos, until};
 use crate::conformance::cases::Finding;
 use crate::conformance::harness::{Combination, Hosts, Instance};
 
@@ -83,9 +83,17 @@ fn check_samples_outlive_writer(cell: &Combination<'_>, durability: Durability) 
         assert_eq!(late.take_values_up_to(7), [1, 2, 3, 4, 5, 6, 7], "history, then what is new");
         assert_eq!(early.take_values_up_to(7), [7], "it had the rest from the writer");
         assert_eq!(volatile.take_values_up_to(7), [7]);
-        settle();
+
+        // Once the service has answered both, a duplicate would come before the next sample.
+        assert!(early.wait_for_history());
+        second.write(Instance(1), 8);
         for reader in [&early, &late, &volatile] {
-            assert_eq!(reader.drain(), []);
+            let mut received = Vec::new();
+            until("the next sample", || {
+                received.extend(reader.drain().iter().map(|change| change.value));
+                received.contains(&8)
+            });
+            assert_eq!(received, [8]);
         }
         assert_eq!((late.lost(), early.lost()), (0, 0));
     });
@@ -112,9 +120,10 @@ pub fn durability_service(cell: &Combination<'_>) -> Finding {
     let reader = cell.reader("depth", &qos).unwrap();
     writer.wait_for_matches(1);
     reader.wait_for_matches(1);
-    settle();
+    // The history must have arrived before a new sample replaces a part of it.
+    let mut received = if cell.is_cyclone() { Vec::new() } else { reader.take_values_up_to(8) };
     writer.write(Instance(0), 9);
-    let received = reader.take_values_up_to(9);
+    received.extend(reader.take_values_up_to(9));
 
     if cell.is_cyclone() {
         assert_eq!(received, [9]);

@@ -119,6 +119,7 @@ pub fn type_name(cell: &Combination<'_>) -> Finding {
         foreign.write(&[0, 1, 0, 0, 1, 0, 0, 0], now_ns(), None).unwrap();
         witness.take().unwrap().is_some()
     });
+    // The reader matches no writer, so no later sample can reach it.
     settle();
 
     assert_eq!(reader.drain(), [], "a sample of another type");

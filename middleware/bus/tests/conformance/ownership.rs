@@ -6,7 +6,7 @@
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{History, Ownership};
 
-use crate::common::{lossless_qos, settle, until};
+use crate::common::{lossless_qos, until};
 use crate::conformance::cases::Finding;
 use crate::conformance::harness::{AnyReader, AnyWriter, Combination, Ending, Instance};
 
@@ -16,14 +16,14 @@ fn exclusive_with_strength(strength: i32) -> Qos {
 
 /// Writes to instance 1, which a stronger writer owns, and asserts that nothing is delivered.
 fn assert_not_heard(cell: &Combination<'_>, weak: &AnyWriter, reader: &AnyReader) {
-    weak.write(Instance(1), 100);
     if cell.keyed {
+        weak.write(Instance(1), 100);
         weak.write(Instance(2), 101);
         assert_eq!(reader.take_values_up_to(101), [101], "only another instance has another owner");
     } else {
         // The topic has one instance, so no later sample of this writer can arrive.
+        cell.deliver_to(reader, || weak.write(Instance(1), 100));
         weak.wait_for_acknowledgments();
-        settle();
         assert_eq!(reader.drain(), [], "the weaker is not heard");
     }
 }
@@ -68,18 +68,12 @@ fn check_idle_keep_last_reader(cell: &Combination<'_>) {
     weak.wait_for_matches(1);
     reader.wait_for_matches(2);
 
-    strong.write(Instance(1), 1);
-    strong.wait_for_acknowledgments();
-    settle();
-    weak.write(Instance(1), 2);
-    weak.wait_for_acknowledgments();
-    settle();
+    cell.deliver_to(&reader, || strong.write(Instance(1), 1));
+    cell.deliver_to(&reader, || weak.write(Instance(1), 2));
     assert_eq!(reader.take_values_up_to(1), [1]);
 
-    strong.write(Instance(1), 3);
-    strong.write(Instance(1), 4);
-    strong.wait_for_acknowledgments();
-    settle();
+    cell.deliver_to(&reader, || strong.write(Instance(1), 3));
+    cell.deliver_to(&reader, || strong.write(Instance(1), 4));
     assert_eq!(reader.take_values_up_to(4), [4], "the owner's own do");
 }
 

@@ -53,9 +53,9 @@ pub fn patterns(cell: &Combination<'_>) -> Finding {
     let writer = cell.writer("each other", &partitions(&["e*"])).unwrap();
     writer.wait_for_matches(1);
     witness.wait_for_matches(1);
-    settle();
     writer.write(Instance(0), 7);
     assert_eq!(witness.take_values_up_to(7), [7]);
+    // The reader matches no writer, so no later sample can reach it.
     settle();
     assert_eq!((reader.drain(), reader.matched_writers()), (vec![], 0));
 

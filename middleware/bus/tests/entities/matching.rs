@@ -4,7 +4,7 @@
 //! Two participants of this process talk over shared memory, DDS or both. Reading a status resets
 //! its `*_change` fields and its bit in `status_changes`.
 
-use tidewire_bus::{Guid, Matched, StatusMask, now_ns};
+use tidewire_bus::{Event, Guid, Matched, StatusMask, now_ns};
 use tidewire_qos::policy::{History, Policy};
 use tidewire_qos::{Duration, Qos};
 use tidewire_types::bench::Block64;
@@ -21,6 +21,8 @@ fn first_match(peer: Guid) -> Matched {
 #[test]
 fn a_match_counts_once() {
     on_each_transport(|publisher, subscriber, transports| {
+        let publisher_events = DdsEvents::of(publisher, transports);
+        let subscriber_events = DdsEvents::of(subscriber, transports);
         let topic = keyed_topic("matched");
         let qos = lossless_qos();
         let reader = subscriber.raw_reader(&topic, &qos).unwrap();
@@ -32,7 +34,8 @@ fn a_match_counts_once() {
         reader.wait_for_writers(1, TIMEOUT).unwrap();
         until("the status", || reader.status_changes().contains(StatusMask::LIVELINESS_CHANGED));
         // The other transport may report it later.
-        settle();
+        publisher_events.wait_for_match(reader.guid());
+        subscriber_events.wait_for_match(writer.guid());
 
         let changed = StatusMask::SUBSCRIPTION_MATCHED | StatusMask::LIVELINESS_CHANGED;
         assert_eq!(reader.status_changes(), changed, "{transports:?}");
@@ -59,14 +62,17 @@ fn a_match_counts_once() {
         let gone = writer.guid();
         drop(writer);
         until("its end", || reader.status_changes().contains(StatusMask::SUBSCRIPTION_MATCHED));
-        settle();
+        subscriber_events.wait_for(
+            "its end over DDS",
+            |event| matches!(event, Event::EndpointLost(guid) if guid == gone),
+        );
         let left = Matched { current: 0, current_change: -1, last: Some(gone), ..after_reading };
         assert_eq!(reader.subscription_matched(), left, "{transports:?}");
 
         // Another one comes.
         let second_writer = publisher.raw_writer(&topic, &qos).unwrap();
         reader.wait_for_writers(1, TIMEOUT).unwrap();
-        settle();
+        subscriber_events.wait_for_match(second_writer.guid());
         let matched = reader.subscription_matched();
         assert_eq!((matched.total, matched.total_change, matched.current), (2, 1, 1));
         assert_eq!(matched.last, Some(second_writer.guid()));
@@ -76,12 +82,15 @@ fn a_match_counts_once() {
 #[test]
 fn endpoints_of_one_participant_match_too() {
     on_each_transport(|publisher, _, transports| {
+        let writer_events = DdsEvents::of(publisher, transports);
+        let reader_events = DdsEvents::of(publisher, transports);
         let writer = publisher.writer::<Temperature>("own", &lossless_qos()).unwrap();
         let reader = publisher.reader::<Temperature>("own", &lossless_qos()).unwrap();
 
         reader.wait_for_writers(1, TIMEOUT).unwrap();
         writer.wait_for_readers(1, TIMEOUT).unwrap();
-        settle();
+        writer_events.wait_for_match(reader.guid());
+        reader_events.wait_for_match(writer.guid());
 
         assert_eq!(reader.subscription_matched().total, 1, "{transports:?}");
         assert_eq!(writer.publication_matched().last, Some(reader.guid()), "{transports:?}");
@@ -98,6 +107,8 @@ fn another_type_on_the_topic_is_no_match() {
         let witness = subscriber.raw_reader(&other, &lossless_qos()).unwrap();
         let writer = publisher.raw_writer(&other, &lossless_qos()).unwrap();
         until("the witness", || witness.subscription_matched().current == 1);
+        until("the writer's match", || writer.matched_subscriptions().contains(&witness.guid()));
+        // A wrong match could follow that of the witness, and no event reports its absence.
         settle();
 
         assert_eq!(reader.subscription_matched(), Matched::default(), "{transports:?}");
@@ -108,6 +119,8 @@ fn another_type_on_the_topic_is_no_match() {
 #[test]
 fn incompatible_qos_is_reported_once_by_policy() {
     on_each_transport(|publisher, subscriber, transports| {
+        let publisher_events = DdsEvents::of(publisher, transports);
+        let subscriber_events = DdsEvents::of(subscriber, transports);
         let topic = unkeyed_topic("misfit");
         let reader = subscriber.raw_reader(&topic, &Qos::event()).unwrap();
 
@@ -117,7 +130,10 @@ fn incompatible_qos_is_reported_once_by_policy() {
             reader.status_changes().contains(StatusMask::REQUESTED_INCOMPATIBLE_QOS)
                 && writer.status_changes().contains(StatusMask::OFFERED_INCOMPATIBLE_QOS)
         });
-        settle();
+        for events in [&publisher_events, &subscriber_events] {
+            events
+                .wait_for("the report of DDS", |event| matches!(event, Event::Incompatible { .. }));
+        }
 
         for status in [reader.requested_incompatible_qos(), writer.offered_incompatible_qos()] {
             assert_eq!((status.total, status.total_change), (1, 1), "{transports:?}");

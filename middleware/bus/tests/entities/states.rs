@@ -136,7 +136,7 @@ fn the_last_writer_takes_the_instance_along() {
 
         drop(first);
         until("the first writer's end", || reader.matched_writers() == 1);
-        settle();
+        // A read first handles the writers that have left.
         assert!(!reader.has_ended_instance(), "the second writes it still");
 
         drop(second);
@@ -187,17 +187,21 @@ fn a_weaker_writer_writes_on(fixture: &Fixture, history: History) {
     until("the owner's sample", || reader.lookup(Instance(1)).is_some());
     weak.write(Instance(1), 2);
     weak.wait_for_acknowledgments();
-    settle();
-    assert_eq!(reader.read_values(), [1], "the weaker is not heard");
+    // The acknowledged sample reaches the reader at the latest in one batch with the owner's next,
+    // and so before the one after that.
+    for value in [3, 4] {
+        strong.write(Instance(1), value);
+        until("the owner's next sample", || reader.read_values().contains(&value));
+    }
+    assert_eq!(reader.read_values(), [1, 3, 4], "the weaker is not heard");
 
     drop(strong);
     until("the owner's end", || reader.matched_writers() == 1);
-    settle();
     assert!(!reader.has_ended_instance(), "the weaker one writes it still");
-    weak.write(Instance(1), 3);
-    until("the weaker one", || reader.read_values() == [1, 3]);
+    weak.write(Instance(1), 5);
+    until("the weaker one", || reader.read_values() == [1, 3, 4, 5]);
     let seen = reader.read(States::ANY);
-    assert_eq!(seen[1].states.no_writers_generation_count, 0);
+    assert_eq!(seen[3].states.no_writers_generation_count, 0);
 
     drop(weak);
     until("no writers", || reader.has_ended_instance());
@@ -218,6 +222,7 @@ fn the_last_value_comes_before_its_writer_is_gone() {
 
         drop(writer);
         until("no writers", || reader.has_ended_instance());
+        // Nothing may follow the end, and a later sample would revive the instance.
         settle();
 
         let seen = reader.read(States::ANY);

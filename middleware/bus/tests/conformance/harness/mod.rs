@@ -205,6 +205,18 @@ impl<'hosts> Combination<'hosts> {
         Ok((writer, reader))
     }
 
+    /// Runs `write`, which writes one sample, and returns when that has reached `reader`. Nothing
+    /// is taken, and no other sample may be under way.
+    pub fn deliver_to(&self, reader: &AnyReader, write: impl FnOnce()) {
+        if self.is_shm() {
+            write();
+            // The sample is there, but KEEP_LAST replaces only those that have waited for 0.1 ms.
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        } else {
+            reader.wait_for_arrival(write);
+        }
+    }
+
     /// Asserts that endpoints with these policies exchange samples.
     pub fn assert_compatible(&self, name: &str, offered: &Qos, requested: &Qos) {
         let reader = self.reader(name, requested).unwrap();
@@ -226,9 +238,13 @@ impl<'hosts> Combination<'hosts> {
             writer.write(Instance(0), 7);
             witness.take_next().is_some()
         });
-        settle();
+        // Different partitions do not count as incompatible QoS.
+        if offered.partition == requested.partition {
+            until("the reader's status", || reader.incompatible_writers() > 0);
+        }
         writer.write(Instance(0), 8);
         witness.take_values_up_to(8);
+        // The reader matches no writer, so no later sample can reach it.
         settle();
 
         assert_eq!(reader.drain(), []);

@@ -85,6 +85,39 @@ impl AnyReader {
         received
     }
 
+    /// Runs `write`, which sends one sample over DDS, and waits until that is queued or filtered
+    /// out. An acknowledgment does not show that, but the call of a listener does.
+    pub(super) fn wait_for_arrival(&self, write: impl FnOnce()) {
+        let (sender, calls) = std::sync::mpsc::channel();
+        let report = move || {
+            let _ = sender.send(());
+        };
+        match self {
+            Self::Keyed(reader) => reader.on_data(move |_| report()),
+            Self::Unkeyed(reader) => reader.on_data(move |_| report()),
+            Self::Raw { reader, .. } => reader.on_data(move |_| report()),
+        }
+        .unwrap();
+        // A new listener is called at once, for the samples that came before it.
+        calls.recv_timeout(TIMEOUT).expect("the first call");
+
+        write();
+        calls.recv_timeout(TIMEOUT).expect("the sample arrives");
+        match self {
+            Self::Keyed(reader) => reader.no_listener(),
+            Self::Unkeyed(reader) => reader.no_listener(),
+            Self::Raw { reader, .. } => reader.no_listener(),
+        }
+    }
+
+    pub fn incompatible_writers(&self) -> u64 {
+        match self {
+            Self::Keyed(reader) => reader.requested_incompatible_qos().total,
+            Self::Unkeyed(reader) => reader.requested_incompatible_qos().total,
+            Self::Raw { reader, .. } => reader.requested_incompatible_qos().total,
+        }
+    }
+
     pub fn wait_for_matches(&self, writers: usize) {
         match self {
             Self::Keyed(reader) => reader.wait_for_writers(writers, TIMEOUT),
