@@ -32,6 +32,9 @@ const DISK: &str = "--durable log";
 /// The encapsulation header of little-endian CDR.
 const CDR_HEADER: [u8; 4] = [0, 1, 0, 0];
 
+/// The number of the sample that [`assert_nothing_more`] writes.
+const MARKER: u8 = u8::MAX;
+
 /// Makes two tests of each function, which takes [`MEMORY`] or [`DISK`].
 macro_rules! with_both_logs {
     ($($test:ident),* $(,)?) => {
@@ -127,20 +130,34 @@ fn take(reader: &RawReader) -> Sample {
     reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses")
 }
 
-/// The points and numbers of the next samples, sorted. Asserts that no more follow.
-///
-/// A later sample could not show that: it overtakes a backlog, and is not ordered with the samples
-/// of other writers.
-fn take_exactly(reader: &RawReader, count: usize) -> Vec<(String, u8)> {
+/// The points and numbers of the next samples, sorted.
+fn take_sorted(reader: &RawReader, count: usize) -> Vec<(String, u8)> {
     let samples = (0..count).map(|_| take(reader));
     let mut all: Vec<_> =
         samples.map(|sample| sent_by(&sample.info.point, number_of(&sample))).collect();
-    assert_eq!(reader.recv_timeout(Duration::from_millis(700)).unwrap(), None, "one too many");
     all.sort();
     all
 }
 
-/// An element of the result of [`take_exactly`].
+/// Asserts that `reader` has taken all that `writer` has sent: a sample written now is its next
+/// one.
+fn assert_nothing_more(reader: &RawReader, writer: &RawWriter) {
+    write(writer, MARKER);
+    assert_eq!(number_of(&take(reader)), MARKER, "one too many");
+}
+
+/// Like [`take_sorted`], and asserts that no more follow for a while. A slow machine can only hide
+/// an unwanted sample.
+///
+/// This is for cases in which [`assert_nothing_more`] proves nothing: the unwanted sample would be
+/// in a backlog, which a later one overtakes, or come from a writer that must not reach the reader.
+fn take_exactly(reader: &RawReader, count: usize) -> Vec<(String, u8)> {
+    let all = take_sorted(reader, count);
+    assert_eq!(reader.recv_timeout(Duration::from_millis(700)).unwrap(), None, "one too many");
+    all
+}
+
+/// An element of the result of [`take_sorted`].
 fn sent_by(point: &str, number: u8) -> (String, u8) {
     (point.to_owned(), number)
 }
@@ -172,7 +189,8 @@ fn exchange_both_ways(robot: &Site, office: &Site) {
         for number in 1..=50 {
             write(&writer, number);
         }
-        assert!(take_exactly(&reader, 50).into_iter().map(|(_, number)| number).eq(1..=50));
+        assert!(take_sorted(&reader, 50).into_iter().map(|(_, number)| number).eq(1..=50));
+        assert_nothing_more(&reader, &writer);
     }
 }
 
@@ -186,10 +204,11 @@ fn a_log_in_memory_and_one_on_disk_are_joined_with_the_options_of_both() {
     exchange_both_ways(&robot, &office);
     robot.stop();
 
+    // The office has written 0 to 50, and a marker.
     let sql = "SELECT point, count(*) AS n FROM office GROUP BY point";
     assert_eq!(
         query(&robot.dir.path().join("both"), sql),
-        json!([{"point": "office/driver", "n": 51}])
+        json!([{"point": "office/driver", "n": 52}])
     );
 
     // Only a log on disk may be this large.
@@ -270,9 +289,11 @@ fn a_hub_passes_only_what_is_named_and_addresses_each_robot(log: &str) {
     write(second_battery, 2);
     write(first_cmd_vel, 3);
     assert_eq!(
-        take_exactly(&batteries, 2),
+        take_sorted(&batteries, 2),
         [sent_by("agv-1/driver", 1), sent_by("agv-2/driver", 2)]
     );
+    assert_nothing_more(&batteries, first_battery);
+    assert_nothing_more(&batteries, second_battery);
     assert_eq!(take_exactly(&steered, 1), [sent_by("agv-1/driver", 3)]);
 
     // A robot receives only the commands in its own namespace.
@@ -421,7 +442,8 @@ fn a_topic_on_demand_crosses_only_while_it_has_a_reader(log: &str) {
     let map = robot.writer("map", &latched(1));
     let frame = [&CDR_HEADER[..], &[7; 100_000]].concat();
     let write_frame = || write_patiently(&camera, &frame);
-    // Whether a burst of a megabyte leaves the link nearly idle.
+    // Whether a burst of a megabyte leaves the link nearly idle. Without a reader no later frame
+    // arrives, so this pauses. A slow machine only carries less.
     let is_kept_back = || {
         let before = link.carried();
         for _ in 0..10 {
@@ -442,7 +464,10 @@ fn a_topic_on_demand_crosses_only_while_it_has_a_reader(log: &str) {
         write_frame();
         viewer.recv_timeout(Duration::from_millis(100)).unwrap()
     });
-    assert_eq!(take_exactly(&office.reader("map", &Qos::event()), 1), [sent_by("robot/driver", 2)]);
+    let maps = office.reader("map", &Qos::event());
+    assert_eq!(take_sorted(&maps, 1), [sent_by("robot/driver", 2)]);
+    assert_nothing_more(&maps, &map);
+    drop(maps);
 
     drop(viewer);
     until("the frames stay at the robot again", is_kept_back);
@@ -507,7 +532,10 @@ fn more_writers_cross_than_shared_memory_takes_for_one_topic() {
 
     let expected = (0..80)
         .map(|number| sent_by(["one/driver", "two/driver"][usize::from(number % 2)], number));
-    assert_eq!(BTreeSet::from_iter(take_exactly(&reader, 80)), expected.collect());
+    assert_eq!(BTreeSet::from_iter(take_sorted(&reader, 80)), expected.collect());
+    for writer in &writers {
+        assert_nothing_more(&reader, writer);
+    }
 }
 
 #[test]
