@@ -34,7 +34,8 @@ writer = DataWriter(
 )
 while not writer.get_matched_subscriptions():
     time.sleep(0.02)
-time.sleep(0.5)
+# The test sends a line when its reader has matched too.
+sys.stdin.readline()
 writer.write(Gauge(1.5, "pump"))
 writer.write_dispose(Gauge(2.5, "pump"))
 writer.write(Gauge(3.5, "pump"))

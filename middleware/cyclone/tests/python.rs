@@ -1,7 +1,7 @@
 //! Interoperability with the Python package of Cyclone DDS: samples both ways, and types read from
 //! discovery. A [`Peer`] runs a script of `tests/interop`, which reports events as lines of JSON.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
@@ -310,12 +310,14 @@ fn a_value_that_is_disposed_as_it_is_written_is_both() {
     let mut spec = EndpointSpec::new("works/gauge", "works::Gauge", true);
     spec.qos = Qos::reliable();
     let sink = Arc::new(TypedSink { keys, samples: Mutex::default() });
-    let _reader = participant.reader(&spec, sink.clone()).unwrap();
+    let reader = participant.reader(&spec, sink.clone()).unwrap();
 
     let mut command = python();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/interop/write_dispose_peer.py");
     command.args([script, &domain_id.to_string()]);
     let publisher = Peer::run(&mut command);
+    until("the peer's writer", || !reader.matched().is_empty());
+    publisher.child.stdin.as_ref().unwrap().write_all(b"matched\n").unwrap();
     publisher.wait_for_event("done");
     until("the last value", || {
         let samples = sink.samples.lock();
