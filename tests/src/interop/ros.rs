@@ -149,10 +149,15 @@ fn check_samples(tools: &DomainTools, peer: NativePeer) {
     let mut recorder = tools.start(&["record", "--ros", "/chatter", "-o", text(&dir)]);
     let echo = tools.start(&["topic", "echo", "--ros", "/chatter", "-n", "20", "--json"]);
     peer.request("await chatter 2", "matched");
-    std::thread::sleep(std::time::Duration::from_millis(500));
 
-    peer.request("write chatter 0 20 gap_us=1000", "written");
-    for i in 0..20 {
+    // The tools create their readers for a writer that they have discovered, so they get the first
+    // sample. That shows that all sides are ready for a burst.
+    peer.request("write chatter 0 1", "written");
+    assert_eq!(echo.json_line()["value"], json!({ "data": "Hello World: 0" }));
+    until("the first sample is recorded", || !recorded(&dir, "rt/chatter").is_empty());
+
+    peer.request("write chatter 1 19 gap_us=1000", "written");
+    for i in 1..20 {
         let line = echo.json_line();
         assert_eq!(line["value"], json!({ "data": format!("Hello World: {i}") }));
     }

@@ -1,7 +1,6 @@
 //! Scenarios in which the commands of `tidewire` list, echo, record and replay the vendor's topics.
 
 use std::path::Path;
-use std::time::Duration;
 
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
@@ -102,9 +101,11 @@ pub fn unknown_types_are_recorded_and_replayed(vendor: Vendor, alias: &'static s
     let mut recorder = record(domain, "works", &dir, None);
     peer.request(&format!("writer w works {alias}"), "created");
     peer.request("await w 1", "matched");
-    // The recorder's side may match a moment later than theirs.
-    std::thread::sleep(Duration::from_millis(500));
-    peer.request(&format!("write w 0 {COUNT}"), "written");
+    // The recorder creates its reader for a writer that it has discovered, so it gets the first
+    // sample. That shows that both sides are ready for a burst.
+    peer.request("write w 0 1", "written");
+    until("the first sample is recorded", || !recorded(&dir, "works").is_empty());
+    peer.request(&format!("write w 1 {}", COUNT - 1), "written");
     until("all samples are recorded", || recorded(&dir, "works").len() >= COUNT as usize);
     peer.quit();
     recorder.stop(libc::SIGINT);
