@@ -60,12 +60,10 @@ fn a_match_counts_once() {
 
         // The writer leaves.
         let gone = writer.guid();
+        subscriber_events.outlast_rediscovery();
         drop(writer);
         until("its end", || reader.status_changes().contains(StatusMask::SUBSCRIPTION_MATCHED));
-        subscriber_events.wait_for(
-            "its end over DDS",
-            |event| matches!(event, Event::EndpointLost(guid) if guid == gone),
-        );
+        subscriber_events.wait_for_end(gone);
         let left = Matched { current: 0, current_change: -1, last: Some(gone), ..after_reading };
         assert_eq!(reader.subscription_matched(), left, "{transports:?}");
 
