@@ -23,6 +23,7 @@
 //! ```
 
 mod cache;
+mod departures;
 mod deprecated;
 mod discovery;
 mod failure;

@@ -22,6 +22,7 @@ use mio::{Events, Interest, Poll, Token};
 use rustdds::{DomainParticipantStatusListener, StatusEvented};
 use tidewire_transport::dds::{DdsError, DdsEvent};
 
+use crate::departures::Departures;
 use crate::discovery::to_event;
 use crate::failure::BackendFailure;
 use crate::fragments::Interception;
@@ -91,6 +92,7 @@ impl ReceiveThread {
             let mut receive_loop = ReceiveLoop {
                 readers: HashMap::new(),
                 lingering: Vec::new(),
+                departures: Departures::default(),
                 participant: shared,
                 guard,
                 status: &status,
@@ -122,6 +124,7 @@ struct ReceiveLoop<'a> {
     /// The thread owns the inboxes of the readers, by their tokens.
     readers: HashMap<usize, Arc<Inbox>>,
     lingering: Vec<LingeringWriter>,
+    departures: Departures,
     participant: Arc<ParticipantState>,
     guard: SocketGuard,
     /// The source of RustDDS's discovery events.
@@ -249,8 +252,13 @@ impl ReceiveLoop<'_> {
         // The socket filter learns of a new participant before observers act on it, since its first
         // sample may be fragmented.
         self.guard.on_discovery(&events);
-        for event in events {
-            self.apply_event(&event);
+        for reported in events {
+            let known = self.participant.discovered.lock();
+            let ordered = self.departures.put_in_order(reported, &known, Instant::now());
+            drop(known);
+            for event in &ordered {
+                self.apply_event(event);
+            }
         }
     }
 

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use tidewire_bus::{
-    BusError, CachedReader, CachedSample, Guid, Participant, RawCachedReader, RawTopic, ReadError,
+    BusError, CachedReader, CachedSample, Participant, RawCachedReader, RawTopic, ReadError,
     SampleInfo, SampleRejected, SampleStates, States, Transports,
 };
 use tidewire_idl::{Encoding, KeyHash, TypeSupport};
@@ -237,10 +237,6 @@ impl AnyCachedReader {
 
     pub fn matched_writers(&self) -> u64 {
         with_reader!(self, reader => reader.subscription_matched().current)
-    }
-
-    pub fn matched_publications(&self) -> Vec<Guid> {
-        with_reader!(self, reader => reader.matched_publications())
     }
 
     pub fn rejected(&self) -> SampleRejected {

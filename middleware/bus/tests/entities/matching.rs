@@ -60,7 +60,6 @@ fn a_match_counts_once() {
 
         // The writer leaves.
         let gone = writer.guid();
-        subscriber_events.outlast_rediscovery();
         drop(writer);
         until("its end", || reader.status_changes().contains(StatusMask::SUBSCRIPTION_MATCHED));
         subscriber_events.wait_for_end(gone);
