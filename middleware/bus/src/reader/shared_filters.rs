@@ -133,9 +133,12 @@ pub(super) struct WriterLookup<'reader> {
 
 impl StrengthLookup for WriterLookup<'_> {
     fn strength(&self, writer: Guid) -> Option<i32> {
-        let local = self.incoming.shared_filters.strengths.as_ref();
-        if let Some(strength) = local.and_then(|strengths| strengths.of(writer)) {
-            return Some(strength);
+        // DDS still lists a local writer for a while after it has left, or until its lease expires
+        // if it was killed. Its successor would not be heard meanwhile.
+        if let Some(strengths) = &self.incoming.shared_filters.strengths
+            && self.participant.is_local(&writer.prefix())
+        {
+            return strengths.of(writer);
         }
 
         let dds = self.participant.dds.as_ref()?;

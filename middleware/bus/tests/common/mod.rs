@@ -92,14 +92,6 @@ impl DdsEvents {
             |event| matches!(event, Event::EndpointLost(guid) if guid == peer),
         );
     }
-
-    /// Pauses before a new writer is dropped. If that leaves right after its discovery, RustDDS may
-    /// report it again after its end, and it stays listed. No event tells when that risk is over.
-    pub fn outlast_rediscovery(&self) {
-        if self.0.is_some() {
-            std::thread::sleep(Duration::from_millis(300));
-        }
-    }
 }
 
 /// Gives an unwanted sample or match time to show, before a test asserts that there is none. A slow

@@ -6,8 +6,7 @@
 //! keyed and unkeyed.
 
 use tidewire_bus::{
-    BusError, Event, InstanceStateKind, Participant, ReadError, SampleStateKind, States,
-    ViewStateKind,
+    BusError, InstanceStateKind, Participant, ReadError, SampleStateKind, States, ViewStateKind,
 };
 use tidewire_idl::TypeSupport;
 use tidewire_qos::policy::{History, Ownership};
@@ -179,7 +178,6 @@ fn a_weaker_writer_writes_on(fixture: &Fixture, history: History) {
     };
     let topic = format!("owned/{history}");
     let requested = Qos { history, ..exclusive_with_strength(0) };
-    let events = DdsEvents::of(&fixture.reading, fixture.transports);
     let (strong, reader) = fixture.matched_pair(&topic, &exclusive_with_strength(2), &requested);
     let weak = fixture.writer(&topic, &exclusive_with_strength(1));
     weak.wait_for_matches(1);
@@ -197,18 +195,7 @@ fn a_weaker_writer_writes_on(fixture: &Fixture, history: History) {
     }
     assert_eq!(reader.read_values(), [1, 3, 4], "the weaker is not heard");
 
-    // A local owner keeps its instances until DDS has reported its end too.
-    let owner = reader.read(States::ANY)[0].info.writer;
-    let writers = reader.matched_publications();
-    for _ in &writers {
-        events.wait_for(
-            "both matches over DDS",
-            |event| matches!(event, Event::Matched { remote, .. } if writers.contains(&remote)),
-        );
-    }
-    events.outlast_rediscovery();
     drop(strong);
-    events.wait_for_end(owner);
     until("the owner's end", || reader.matched_writers() == 1);
     assert!(!reader.has_ended_instance(), "the weaker one writes it still");
     weak.write(Instance(1), 5);
