@@ -10,10 +10,11 @@ use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
 
 use super::windows::{TIME, has_time};
 use crate::source::TimeRange;
+use crate::sql::walk::transform_up_with_subqueries;
 
 /// Adds a time filter to the scan of each table that has a time.
 pub(crate) fn restrict_to_range(plan: LogicalPlan, range: &TimeRange) -> Result<LogicalPlan> {
-    let restricted = plan.transform_up_with_subqueries(|node| {
+    let restricted = transform_up_with_subqueries(plan, |node| {
         let Some(filter) = time_filter(&node, range)? else { return Ok(Transformed::no(node)) };
         Ok(Transformed::yes(LogicalPlanBuilder::from(node).filter(filter)?.build()?))
     })?;

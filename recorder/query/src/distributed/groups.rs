@@ -30,6 +30,7 @@ use super::session::{distributed_session, session_with_rule};
 use super::tasks::{TaskCodec, TasksExec, route_tasks, split_tasks};
 use crate::source::shards::ClusterSession;
 use crate::source::shards::protocol::WorkerRequest;
+use crate::sql::walk::TransformDyn;
 use crate::sql::{ScanExec, buffer_start, limits};
 
 /// Sending fewer rows than this is faster than starting tasks.
@@ -120,7 +121,7 @@ impl PhysicalOptimizerRule for AggregateInGroups {
         if plan.exists(|node| Ok(node.is::<RecursiveQueryExec>() || node.is::<AnalyzeExec>()))? {
             return Ok(plan);
         }
-        plan.transform_down(distribute_aggregate).data()
+        plan.transform_down_dyn(distribute_aggregate).data()
     }
 }
 
@@ -142,7 +143,7 @@ fn replace_scan(
     plan: Arc<dyn ExecutionPlan>,
     replacement: Arc<dyn ExecutionPlan>,
 ) -> Result<Arc<dyn ExecutionPlan>> {
-    let replaced = plan.transform_up(|node| {
+    let replaced = plan.transform_up_dyn(|node| {
         if node.is::<ScanExec>() {
             Ok(Transformed::yes(replacement.clone()))
         } else {

@@ -28,6 +28,7 @@ use super::assign::{DataLocation, NEVER, Span, assign};
 use super::nodes::{RecordersExec, RemoteScan, RemoteScanExec};
 use super::peers::Peers;
 use crate::sql::ScanExec;
+use crate::sql::walk::TransformDyn;
 
 /// Distributes partial aggregates over large scans.
 #[derive(Debug)]
@@ -87,7 +88,7 @@ impl PhysicalOptimizerRule for DistributeAggregates {
         if plan.exists(|node| Ok(node.is::<RecursiveQueryExec>()))? {
             return Ok(plan);
         }
-        plan.transform_down(|node| self.distribute(node)).map(|plan| plan.data)
+        plan.transform_down_dyn(|node| self.distribute(node)).map(|plan| plan.data)
     }
 }
 

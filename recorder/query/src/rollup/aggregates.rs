@@ -9,7 +9,7 @@
 //! 3. The *result* combines the totals: one is divided by the other.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::functions::expr_fn::{coalesce, greatest, isnan};
 use datafusion::functions_aggregate::expr_fn::sum;
@@ -19,6 +19,7 @@ use tidewire_store::rollups::ROWS;
 
 use super::percentile::rollup_percentile;
 use crate::source::{ARRIVAL_COLUMN, time_type};
+use crate::sql::walk::TransformDyn;
 use crate::sql::{max, min};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -409,7 +410,7 @@ impl RollupAggregate {
             // The remaining rows of a window are already counted in it. Their partial time is NULL.
             call.params.filter = Some(Box::new(col("time").is_not_null()));
         }
-        let rewritten = Expr::AggregateFunction(call).transform(|expr| {
+        let rewritten = Expr::AggregateFunction(call).transform_up_dyn(|expr| {
             let Expr::Column(original) = &expr else { return Ok(Transformed::no(expr)) };
             let replacement = match original.name.as_str() {
                 "time" => PartialAggregate::Time,

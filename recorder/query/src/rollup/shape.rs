@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Result, ScalarValue, TableReference};
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::logical_plan::Aggregate;
@@ -19,6 +19,7 @@ use super::aggregates::RollupAggregate;
 use crate::source::lists::list_type;
 use crate::source::{ColumnRole, IndexFilter, TableSource, depends_only_on};
 use crate::sql::series::source_of;
+use crate::sql::walk::TransformDyn;
 use crate::sql::{SECOND, interval, unit};
 
 const DAY: i64 = 86_400 * SECOND;
@@ -235,7 +236,7 @@ pub(super) fn inline_common(aggregate: &Aggregate) -> Result<Option<Aggregate>> 
 
 /// Replaces the columns in `common` by their expressions, and removes aliases.
 fn substitute(function: &Expr, common: &HashMap<&String, &Expr>) -> Result<Expr> {
-    let substituted = function.clone().transform_up(|expr| {
+    let substituted = function.clone().transform_up_dyn(|expr| {
         Ok(match expr {
             Expr::Column(column) if common.contains_key(&column.name) => {
                 Transformed::yes(common[&column.name].clone())

@@ -13,7 +13,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::functions::datetime::date_bin;
@@ -27,6 +27,7 @@ use super::shape::RollupQuery;
 use crate::source::{time_literal, time_type};
 use crate::sql::SourceProvider;
 use crate::sql::series::{Share, restore_key};
+use crate::sql::walk::TransformDyn;
 
 /// Builds the plan. At least one of the shares must have windows to read.
 pub(super) fn plan(query: &RollupQuery<'_>, shares: &[Share]) -> Result<LogicalPlan> {
@@ -151,7 +152,7 @@ impl UnionBranch<'_> {
         if !matches!(self.input, BranchInput::Windows { .. }) {
             return Ok(expr);
         }
-        let restored = expr.transform_up(|expr| {
+        let restored = expr.transform_up_dyn(|expr| {
             let Expr::Column(column) = &expr else { return Ok(Transformed::no(expr)) };
             restore_key(&*self.query.source, &column.name, expr.clone()).map(Transformed::yes)
         })?;

@@ -23,6 +23,7 @@ use tidewire_table::Decimal;
 
 use super::hidden::rewrite_expressions;
 use super::syntax::nodes;
+use super::walk::{transform_up_with_subqueries, visit_expressions, visit_expressions_mut};
 use super::workarounds::with_current_schema;
 
 /// Aggregates and window functions whose result is exact.
@@ -109,7 +110,7 @@ pub(crate) fn prepare(
 }
 
 fn has_decimal_cast(statement: &ast::Statement) -> bool {
-    let found = ast::visit_expressions(statement, |expr| match expr {
+    let found = visit_expressions(statement, |expr| match expr {
         ast::Expr::Cast { data_type, .. }
         | ast::Expr::TypedString(ast::TypedString { data_type, .. })
             if matches!(data_type, ast::DataType::Decimal(_) | ast::DataType::Numeric(_)) =>
@@ -123,7 +124,7 @@ fn has_decimal_cast(statement: &ast::Statement) -> bool {
 
 /// Turns numbers with more digits than a float has into decimals.
 fn keep_digits(statement: &mut ast::Statement) {
-    let _: ControlFlow<()> = ast::visit_expressions_mut(statement, |expr| {
+    let _: ControlFlow<()> = visit_expressions_mut(statement, |expr| {
         if let ast::Expr::Value(value) = expr
             && let ast::Value::Number(text, _) = &value.value
             && text.parse::<u64>().is_err()
@@ -142,7 +143,7 @@ fn keep_digits(statement: &mut ast::Statement) {
 
 /// Gives the operands of each expression the types in which it is computed.
 pub(crate) fn coerce(plan: LogicalPlan, origin: DecimalOrigin) -> Result<LogicalPlan> {
-    let coerced = plan.transform_up_with_subqueries(|node| {
+    let coerced = transform_up_with_subqueries(plan, |node| {
         let schema = merge_schema(&node.inputs());
         let node = rewrite_expressions(node, |mut expr| {
             align_operands(&mut expr, &schema);

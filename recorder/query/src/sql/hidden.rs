@@ -19,6 +19,7 @@ use datafusion::logical_expr::{
 };
 
 use super::SourceProvider;
+use super::walk::TransformDyn;
 use crate::source::TableSource;
 
 /// Returns the name of the hidden column that belongs to a column of a table.
@@ -315,7 +316,7 @@ pub(super) fn rewrite_expressions(
     let names = NamePreserver::new(&node);
     let mut rewrite = |expr: Expr| {
         let name = names.save(&expr);
-        Ok(expr.transform_up(&mut replace)?.update_data(|expr| name.restore(expr)))
+        Ok(expr.transform_up_dyn(&mut replace)?.update_data(|expr| name.restore(expr)))
     };
     node.map_expressions(|expr| match expr {
         // Each key of a grouping set is a column with a name of its own.

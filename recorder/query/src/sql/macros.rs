@@ -9,12 +9,13 @@ use std::ops::ControlFlow;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
     FunctionArguments, Ident, NullTreatment, ObjectName, OrderByExpr, OrderByOptions, Value,
-    WindowType, visit_expressions,
+    WindowType,
 };
 
 use super::series::{MAX_GAP, ROLLOVER, SERIES};
 use super::syntax::nodes::{arguments, cast, double, literal, number, only_if, string};
 pub(super) use super::syntax::nodes::{binary, call, name_among, plain_arguments};
+use super::walk::visit_expressions;
 use super::zone;
 
 /// The macros that [`expand_aggregate`] handles.

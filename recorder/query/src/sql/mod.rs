@@ -52,6 +52,7 @@ pub(crate) mod syntax;
 pub(crate) mod temporal;
 mod top_k;
 mod unframed;
+pub(crate) mod walk;
 pub(crate) mod wide;
 pub(crate) mod workarounds;
 pub(crate) mod zone;

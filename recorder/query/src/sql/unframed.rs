@@ -7,10 +7,10 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     Expr, Function, Statement, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowType,
-    visit_expressions_mut,
 };
 
 use super::macros::name_among;
+use super::walk::visit_expressions_mut;
 use super::{functions, series};
 use crate::error::QueryError;
 

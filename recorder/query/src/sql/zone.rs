@@ -6,11 +6,12 @@
 use std::ops::ControlFlow;
 
 use datafusion::arrow::array::timezone::Tz;
-use datafusion::sql::sqlparser::ast::{Expr, Statement, visit_expressions_mut};
+use datafusion::sql::sqlparser::ast::{Expr, Statement};
 use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::TimeZone;
 
 use super::temporal::literals::quoted;
+use super::walk::visit_expressions_mut;
 use crate::error::QueryError;
 
 /// Abbreviations that the time zone database lacks, with PostgreSQL's offsets. They do not follow

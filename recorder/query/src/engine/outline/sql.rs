@@ -7,12 +7,13 @@ use datafusion::execution::context::SessionContext;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, Query, Select,
-    SelectItem, SetExpr, TableFactor, Visit, Visitor, visit_expressions,
+    SelectItem, SetExpr, TableFactor, Visit, Visitor,
 };
 
 use super::{ACCUMULATING_FUNCTIONS, Outline, OutlineCondition, OutputColumn};
 use crate::engine::check::on_parser_stack;
 use crate::sql::limits;
+use crate::sql::walk::{self, visit_expressions};
 
 impl Outline {
     /// Returns an outline for each place where the statement names a table, and none if it is
@@ -23,7 +24,7 @@ impl Outline {
             if let Ok(Statement::Statement(statement)) =
                 limits::parse(&SessionContext::new().state(), sql)
             {
-                let _ = statement.visit(&mut collector);
+                let _ = walk::visit(&statement, &mut collector);
             }
             collector.outlines
         });
@@ -219,7 +220,7 @@ fn is_plain_count(expr: &Expr) -> bool {
 
 fn used_columns(part: &impl Visit) -> Vec<String> {
     let mut used = UsedColumns::default();
-    let _ = part.visit(&mut used);
+    let _ = walk::visit(part, &mut used);
     used.names
 }
 

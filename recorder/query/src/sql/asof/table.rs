@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, Result, ScalarValue, internal_err, plan_err};
 use datafusion::execution::{SessionState, SessionStateBuilder};
 use datafusion::logical_expr::binary::comparison_coercion;
@@ -24,6 +24,7 @@ use super::exec::AsOfJoinExec;
 use super::merge::{MatchCondition, OutputColumn};
 use super::rule::ExprPair;
 use crate::source::{needs_outer_context, time_type};
+use crate::sql::walk::TransformDyn;
 use crate::sql::workarounds::types::CANONICAL_FLOAT;
 
 #[derive(Debug)]
@@ -275,7 +276,7 @@ impl SideRequest {
 
 /// Replaces all columns of an expression. `None` if one of them has no replacement.
 fn replace_columns(expr: &Expr, replacement: impl Fn(&Column) -> Option<Expr>) -> Option<Expr> {
-    let replaced = expr.clone().transform(|part| {
+    let replaced = expr.clone().transform_up_dyn(|part| {
         let Expr::Column(column) = &part else { return Ok(Transformed::no(part)) };
         match replacement(column) {
             Some(replacement) => Ok(Transformed::yes(replacement)),

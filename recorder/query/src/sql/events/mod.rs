@@ -17,13 +17,14 @@ use datafusion::logical_expr::{Distinct, DistinctOn, Expr, LogicalPlan, Sort, So
 pub(super) use series::register;
 
 use super::hidden::{HiddenColumns, rewrite_expressions};
+use super::walk::transform_up_with_subqueries;
 use crate::source::TableSource;
 
 /// Adds the arrival numbers to the keys of sorts, `DISTINCT ON`, windows and ordered aggregates.
 /// Schemas stay as they are.
 pub(crate) fn order_ties(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut added_columns = 0;
-    let ordered = plan.transform_up_with_subqueries(|node| match node {
+    let ordered = transform_up_with_subqueries(plan, |node| match node {
         LogicalPlan::Window(window) => windows::order_ties(window, &mut added_columns),
         LogicalPlan::Sort(_)
         | LogicalPlan::Aggregate(_)

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, FieldRef, IntervalMonthDayNano};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{DFSchema, Result, ScalarValue, internal_err, plan_err};
 use datafusion::config::ConfigOptions;
 use datafusion::execution::registry::FunctionRegistry;
@@ -24,6 +24,7 @@ use datafusion::physical_planner::is_window_frame_bound_valid;
 use super::functions::FunctionKind;
 use crate::sql::length;
 use crate::sql::temporal::clock::zone_of;
+use crate::sql::walk::{TransformDyn, transform_up_with_subqueries};
 
 /// Puts a [`FrameCall`] in the place of each function that uses its frame. It runs after the
 /// arguments have got their types.
@@ -90,14 +91,14 @@ impl AnalyzerRule for FrameCalls {
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let mut number = 0;
-        let marked = plan.transform_up_with_subqueries(|node| {
+        let marked = transform_up_with_subqueries(plan, |node| {
             let LogicalPlan::Window(window) = &node else { return Ok(Transformed::no(node)) };
             let schema = window.input.schema().clone();
             let names = NamePreserver::new(&node);
             node.map_expressions(|expr| {
                 let name = names.save(&expr);
                 number += 1;
-                let marked = expr.transform_up(|expr| self.mark(expr, &schema, number))?;
+                let marked = expr.transform_up_dyn(|expr| self.mark(expr, &schema, number))?;
                 Ok(marked.update_data(|expr| name.restore(expr)))
             })
         });

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::config::ConfigOptions;
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -23,6 +23,7 @@ use datafusion::physical_plan::{
 use futures::stream;
 
 use super::stream::{FrameStream, FramedColumn};
+use crate::sql::walk::TransformDyn;
 
 /// Moves the functions that use a frame from DataFusion's window operators to a [`FrameExec`].
 ///
@@ -37,7 +38,7 @@ impl PhysicalOptimizerRule for EvaluateFrames {
         plan: Arc<dyn ExecutionPlan>,
         _: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| {
+        plan.transform_up_dyn(|node| {
             Ok(match FrameExec::replacing(&node)? {
                 Some(frames) => Transformed::yes(Arc::new(frames) as Arc<dyn ExecutionPlan>),
                 None => Transformed::no(node),

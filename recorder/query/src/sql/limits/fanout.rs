@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Result, resources_err};
 use datafusion::config::ConfigOptions;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
@@ -28,6 +28,7 @@ use futures::{TryStreamExt, stream};
 use super::Restart;
 use super::output_size::{WindowInput, unnest_bytes, widest_value};
 use crate::sql::asof::AsOfJoinExec;
+use crate::sql::walk::TransformDyn;
 
 /// An operator may make this much output of one batch without a reservation or smaller batches.
 const UNRESERVED_BYTES: usize = 16 << 20;
@@ -46,7 +47,7 @@ impl PhysicalOptimizerRule for BoundedFanOut {
         plan: Arc<dyn ExecutionPlan>,
         _: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| {
+        plan.transform_up_dyn(|node| {
             let Some(fan_out) = FanOut::of(&*node) else { return Ok(Transformed::no(node)) };
             let guard = |input: &Arc<dyn ExecutionPlan>| -> Arc<dyn ExecutionPlan> {
                 Arc::new(MemoryGuard { input: input.clone(), fan_out: fan_out.clone() })

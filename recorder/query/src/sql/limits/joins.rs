@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
@@ -19,6 +19,7 @@ use datafusion::physical_plan::joins::{
 };
 
 use super::large_values::checked;
+use crate::sql::walk::TransformDyn;
 
 /// Makes joins yield between output batches, and check for cancellation whenever they evaluate
 /// their filter.
@@ -31,7 +32,7 @@ impl PhysicalOptimizerRule for CancellableJoins {
         plan: Arc<dyn ExecutionPlan>,
         config: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| make_cancellable(node, config)).data()
+        plan.transform_up_dyn(|node| make_cancellable(node, config)).data()
     }
 
     fn name(&self) -> &str {

@@ -7,13 +7,13 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, Expr, FunctionArg, FunctionArgExpr, Ident, JoinConstraint, JoinOperator, Query,
-    SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins, visit_expressions,
-    visit_expressions_mut,
+    SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins,
 };
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 
 use crate::sql::syntax::nodes::call;
+use crate::sql::walk::{visit_expressions, visit_expressions_mut};
 
 /// The names in `unnest(list) AS table(column)`. After the rewrite, that table no longer exists.
 struct UnnestedColumn {

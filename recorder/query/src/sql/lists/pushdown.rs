@@ -16,6 +16,7 @@ use super::convert::{IF_SEQUENCE, TO_LIST};
 use crate::source::TableSource;
 use crate::source::lists::{column_of, list_type};
 use crate::sql::hidden::{HiddenColumns, rewrite_expressions};
+use crate::sql::walk::transform_up_with_subqueries;
 
 /// The same result, with lists in place of the text of sequences.
 pub(crate) fn with_lists(plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -33,7 +34,7 @@ pub(crate) fn with_lists(plan: LogicalPlan) -> Result<LogicalPlan> {
 /// Schemas stay as they are.
 pub(crate) fn plan(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut added_columns = 0;
-    plan.transform_up_with_subqueries(|node| {
+    transform_up_with_subqueries(plan, |node| {
         push_down(expand(node)?, &mut added_columns).map(Transformed::yes)
     })
     .data()

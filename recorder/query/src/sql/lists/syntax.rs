@@ -7,12 +7,12 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Statement, Value,
-    visit_expressions_mut,
 };
 
 use super::convert::IF_SEQUENCE;
 use crate::error::QueryError;
 use crate::sql::syntax::nodes::{call, name_among, take};
+use crate::sql::walk::visit_expressions_mut;
 
 /// Whether a statement asks for lists in its result. Any other setting adds a note for the user.
 pub(crate) fn wants_lists(

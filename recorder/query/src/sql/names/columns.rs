@@ -7,14 +7,13 @@
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, Query, Select, SetExpr, Statement, VisitMut, VisitorMut,
-};
+use datafusion::sql::sqlparser::ast::{Expr, Ident, Query, Select, SetExpr, Statement, VisitorMut};
 
 use super::lookup::{ColumnKind, PathContext, PathLookup, PathTarget, ResolvedPath, addresses};
 use super::path::{quoted, split_at_subscript};
 use super::scope::UsedTables;
 use super::{members, select_items};
+use crate::sql::walk;
 
 /// The most references to columns that one statement may get from [`members::whole`].
 const MAX_EXPANDED_COLUMNS: usize = 50_000;
@@ -31,7 +30,7 @@ pub(super) fn resolve(statement: &mut Statement, tables: &UsedTables<'_>) -> Has
         hidden: HashSet::new(),
         expanded_columns: 0,
     };
-    let _ = statement.visit(&mut rewriter);
+    let _ = walk::visit_mut(statement, &mut rewriter);
     rewriter.hidden
 }
 

@@ -8,13 +8,14 @@ use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 use datafusion::arrow::datatypes::Schema;
-use datafusion::sql::sqlparser::ast::{AccessExpr, Expr, Ident, Select, Visit, visit_expressions};
+use datafusion::sql::sqlparser::ast::{AccessExpr, Expr, Ident, Select, Visit};
 use tidewire_qos::names::is_called;
 
 use super::members;
 use super::path::{PathStep, alike, path, quoted, written};
 use super::scope::{UsedTable, UsedTables};
 use crate::source::lists::list_type;
+use crate::sql::walk::visit_expressions;
 
 /// Longer paths are not searched for a member that a subquery has selected.
 const MAX_PATH_STEPS: usize = 32;

@@ -22,7 +22,7 @@ use std::ops::ControlFlow;
 use datafusion::catalog::information_schema::INFORMATION_SCHEMA;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    Ident, ObjectName, ObjectNamePart, Statement as SqlStatement, VisitMut, visit_relations_mut,
+    Ident, ObjectName, ObjectNamePart, Statement as SqlStatement,
 };
 use tidewire_qos::fnmatch::has_wildcard;
 
@@ -31,6 +31,8 @@ pub(crate) use schemas::{CATALOG, SCHEMA, listed_schema, unqualify_functions};
 pub(crate) use scope::TableColumns;
 use scope::{DeclaredNames, UsedTable, UsedTables};
 use tables::find_table;
+
+use super::walk::{self, visit_relations_mut};
 
 /// What [`resolve`] has found out about a statement.
 #[derive(Default)]
@@ -53,11 +55,11 @@ pub(crate) fn resolve(
 ) -> ResolvedNames {
     let Some(sql) = syntax_tree(statement) else { return ResolvedNames::default() };
     let mut declared = DeclaredNames::default();
-    let _ = sql.visit(&mut declared);
+    let _ = walk::visit_mut(sql, &mut declared);
     let FoundTables { used, notes, reads_catalog } =
         resolve_tables(sql, known_tables, schema, &declared);
     // A second visit makes the aliases stand for the resolved names.
-    let _ = sql.visit(&mut declared);
+    let _ = walk::visit_mut(sql, &mut declared);
     if reads_catalog {
         schemas::compare_with_listed(sql, schema);
     }
@@ -115,7 +117,7 @@ fn resolve_tables(
 pub(crate) fn patterns(statement: &mut Statement, tables: &[String]) -> Vec<String> {
     let Some(sql) = syntax_tree(statement) else { return Vec::new() };
     let mut declared = DeclaredNames::default();
-    let _ = sql.visit(&mut declared);
+    let _ = walk::visit_mut(sql, &mut declared);
     let mut patterns = Vec::new();
     let _: ControlFlow<()> = visit_relations_mut(sql, |name| {
         let parts = idents(name);

@@ -8,12 +8,13 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     Expr, Ident, ObjectName, Select, SelectItem, SelectItemQualifiedWildcardKind, Statement,
-    VisitMut, VisitorMut,
+    VisitorMut,
 };
 
 use super::path::{PathStep, idents, joined, names_before_subscript, quoted};
 use super::scope::{TableColumns, UsedTables};
 use super::tables::find_table;
+use crate::sql::walk;
 
 /// Each length of a qualifier costs a look-up. Catalog, schema, database and retention policy leave
 /// four parts for the table.
@@ -21,7 +22,7 @@ const MAX_QUALIFIER_PARTS: usize = 8;
 
 /// `used` has the names of `tables`.
 pub(super) fn shorten(statement: &mut Statement, tables: &UsedTables<'_>, used: &[String]) {
-    let _ = statement.visit(&mut QualifierShortener { tables, used });
+    let _ = walk::visit_mut(statement, &mut QualifierShortener { tables, used });
 }
 
 struct QualifierShortener<'a> {

@@ -9,12 +9,11 @@ use std::collections::HashSet;
 use std::ops::ControlFlow;
 
 use datafusion::catalog::information_schema::{INFORMATION_SCHEMA, INFORMATION_SCHEMA_TABLES};
-use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, Ident, ObjectName, Statement, Value, visit_expressions_mut,
-};
+use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Ident, ObjectName, Statement, Value};
 
 use super::path::{alike, idents, path};
 use crate::source::ReadScope;
+use crate::sql::walk::visit_expressions_mut;
 
 pub(crate) const CATALOG: &str = "recording";
 

@@ -9,18 +9,17 @@
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{
-    Expr, Select, SelectItem, Statement, Value, VisitMut, VisitorMut, visit_expressions,
-};
+use datafusion::sql::sqlparser::ast::{Expr, Select, SelectItem, Statement, Value, VisitorMut};
 
 use super::lookup::{ColumnKind, PathContext, PathLookup, PathTarget, addresses};
 use super::path::{path, quoted, split_at_subscript, written};
 use crate::sql::syntax::nodes::{name_among, plain_arguments};
+use crate::sql::walk::{self, visit_expressions};
 
 /// Adds the aliases from the innermost query outwards, and tells `lookup` of them.
 pub(super) fn name_as_written(statement: &mut Statement, lookup: &mut PathLookup<'_>) {
     let mut namer = ItemNamer { lookup, context: PathContext::default(), elements: HashSet::new() };
-    let _ = statement.visit(&mut namer);
+    let _ = walk::visit_mut(statement, &mut namer);
 }
 
 struct ItemNamer<'l, 'a> {

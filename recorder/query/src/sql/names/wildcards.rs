@@ -8,11 +8,12 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     ExcludeSelectItem, Ident, ObjectName, Select, SelectItem, SelectItemQualifiedWildcardKind,
-    Statement, TableFactor, VisitMut, VisitorMut, WildcardAdditionalOptions,
+    Statement, TableFactor, VisitorMut, WildcardAdditionalOptions,
 };
 
 use super::path::alike;
 use super::scope::{UsedTables, relations};
+use crate::sql::walk;
 
 pub(super) fn exclude(
     statement: &mut Statement,
@@ -20,7 +21,7 @@ pub(super) fn exclude(
     hidden: &HashSet<String>,
 ) {
     if !hidden.is_empty() {
-        let _ = statement.visit(&mut HiddenExcluder { tables, hidden });
+        let _ = walk::visit_mut(statement, &mut HiddenExcluder { tables, hidden });
     }
 }
 

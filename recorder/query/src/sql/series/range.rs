@@ -17,6 +17,7 @@ use datafusion::logical_expr::{
 use crate::source::time_type;
 use crate::sql::asof::mark::is_mark;
 use crate::sql::temporal::clock::reads_local_clock;
+use crate::sql::walk::TransformDyn;
 
 /// Inlining stops at expressions of this size: definitions that use a column several times could
 /// grow exponentially.
@@ -334,7 +335,7 @@ pub(super) fn one_level_down<'p>(
     };
     let definition_of =
         |column: &Column| Ok(columns[plan.schema().index_of_column(column)?].clone().unalias());
-    let below = expr.clone().transform_up(|expr| match &expr {
+    let below = expr.clone().transform_up_dyn(|expr| match &expr {
         Expr::Column(column) => definition_of(column).map(Transformed::yes),
         _ => Ok(Transformed::no(expr)),
     })?;

@@ -12,6 +12,7 @@ use super::bucket::GAPFILL;
 use super::gapfill::{self, FilledKeys};
 use super::last_before::LastBefore;
 use super::totals::{self, PlanContext};
+use crate::sql::walk::transform_up_with_subqueries;
 
 /// Rewrites the aggregates of a plan that fill gaps, or look beyond the borders of their buckets.
 pub(crate) fn expand_aggregates(
@@ -19,7 +20,7 @@ pub(crate) fn expand_aggregates(
     context: &PlanContext<'_>,
 ) -> Result<LogicalPlan> {
     let mut rewriter = SeriesRewriter { context, filled_keys: None, has_rewritten: false };
-    Ok(plan.transform_up_with_subqueries(|node| rewriter.rewrite_node(node))?.data)
+    Ok(transform_up_with_subqueries(plan, |node| rewriter.rewrite_node(node))?.data)
 }
 
 /// Visits the nodes of a plan from the bottom up.

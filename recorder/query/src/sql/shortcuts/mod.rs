@@ -17,7 +17,7 @@ mod substring;
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
@@ -25,6 +25,8 @@ use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion_distributed::NetworkCoalesceExec;
+
+use super::walk::TransformDyn;
 
 /// An optimisation of SQL that tests can turn off.
 #[doc(hidden)]
@@ -103,7 +105,7 @@ fn replace_local(
     below_replaced: TreeNodeRecursion,
     replace: impl Fn(&Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>>,
 ) -> Result<Arc<dyn ExecutionPlan>> {
-    plan.transform_down(|node| {
+    plan.transform_down_dyn(|node| {
         // Peers of other releases know only DataFusion's operators.
         if node.is::<NetworkCoalesceExec>() {
             return Ok(Transformed::new(node, false, TreeNodeRecursion::Jump));

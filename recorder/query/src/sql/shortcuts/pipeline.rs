@@ -25,6 +25,7 @@ use datafusion::physical_plan::{ExecutionPlan, Partitioning};
 
 use crate::source::ColumnRole;
 use crate::sql::ScanExec;
+use crate::sql::walk::TransformDyn;
 
 pub(super) type Expr = Arc<dyn PhysicalExpr>;
 
@@ -173,7 +174,7 @@ impl<'p> Pipeline<'p> {
         if expr.exists(|node| Ok(node.is_volatile_node() || node.is::<LambdaExpr>())).ok()? {
             return None;
         }
-        let inlined = expr.clone().transform_up(|node| {
+        let inlined = expr.clone().transform_up_dyn(|node| {
             Ok(match node.downcast_ref::<Column>() {
                 Some(column) => Transformed::yes(self.columns[column.index()].clone()),
                 None => Transformed::no(node),
@@ -230,7 +231,7 @@ pub(super) fn replace_scan(
     plan: &Arc<dyn ExecutionPlan>,
     replacement: Arc<dyn ExecutionPlan>,
 ) -> Option<Arc<dyn ExecutionPlan>> {
-    let replaced = plan.clone().transform_up(|node| {
+    let replaced = plan.clone().transform_up_dyn(|node| {
         Ok(if node.is::<ScanExec>() {
             Transformed::yes(replacement.clone())
         } else {

@@ -14,7 +14,7 @@ use datafusion::arrow::array::{
 use datafusion::arrow::buffer::BooleanBuffer;
 use datafusion::arrow::datatypes::{DataType, Schema};
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, LikeExpr, Literal};
@@ -23,6 +23,7 @@ use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use memchr::memmem::Finder;
 
 use super::pipeline::Expr;
+use crate::sql::walk::TransformDyn;
 
 const WILDCARDS: [char; 2] = ['%', '_'];
 
@@ -38,7 +39,7 @@ pub(super) fn in_filter(node: &Arc<dyn ExecutionPlan>) -> Option<Arc<dyn Executi
 
 /// The same expression with a search in place of each `LIKE` that gains by one.
 pub(super) fn with_searches(expr: &Expr) -> Expr {
-    let replaced = expr.clone().transform_up(|node| {
+    let replaced = expr.clone().transform_up_dyn(|node| {
         Ok(match SubstringSearch::of(&node) {
             Some(search) => Transformed::yes(Arc::new(search) as Expr),
             None => Transformed::no(node),

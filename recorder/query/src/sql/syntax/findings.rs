@@ -7,6 +7,7 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 
 use super::{marks, subquery_order};
+use crate::sql::walk::transform_up_with_subqueries;
 
 #[derive(Default)]
 pub(crate) struct SyntaxFindings {
@@ -26,7 +27,7 @@ impl SyntaxFindings {
                 require_replaced(&plan, name)?;
             }
         }
-        let completed = plan.transform_up_with_subqueries(|node| {
+        let completed = transform_up_with_subqueries(plan, |node| {
             marks::replace(node, state)?.transform_data(subquery_order::drop_unseen)
         })?;
         Ok(completed.data)

@@ -18,12 +18,13 @@ use super::span::{Factor, narrow};
 use super::time_text;
 use crate::error::QueryError;
 use crate::sql::syntax::nodes;
+use crate::sql::walk::visit_expressions_mut;
 use crate::sql::{SECOND, zone};
 
 /// Brings times, intervals and zones into the forms that DataFusion reads right. Fails for an
 /// unknown zone.
 pub(crate) fn prepare(statement: &mut Statement) -> Result<(), QueryError> {
-    let _: ControlFlow<()> = ast::visit_expressions_mut(statement, |expr| {
+    let _: ControlFlow<()> = visit_expressions_mut(statement, |expr| {
         quote_interval_count(expr);
         respell_interval(expr);
         expand_zone_argument(expr);

@@ -10,13 +10,14 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{
-    Distinct, Expr, Ident, Query, Select, SelectItem, Visit, VisitMut, Visitor, VisitorMut,
+    Distinct, Expr, Ident, Query, Select, SelectItem, Visitor, VisitorMut,
 };
 
 use super::bundle::{Bundle, bundle_name};
 use super::usage::{ColumnUsage, MIN_MEMBERS, MIN_WIDE_COLUMNS, can_be_member};
 use crate::source::TableSource;
 use crate::sql::syntax::nodes::folded;
+use crate::sql::walk;
 
 /// Puts bundles into the select lists of a query, and returns those of each table.
 pub fn bundle_listed(
@@ -25,7 +26,7 @@ pub fn bundle_listed(
     usage: &ColumnUsage,
 ) -> Vec<Vec<Bundle>> {
     let mut counter = NeighbourCounter { usage, counts: HashMap::new() };
-    let _ = Visit::visit(&*query, &mut counter);
+    let _ = walk::visit(&*query, &mut counter);
     // A position within a `*` would move with each bundle before it.
     if counter.counts.is_empty() || (usage.has_wildcard && usage.last_position > 0) {
         return vec![Vec::new(); tables.len()];
@@ -44,7 +45,7 @@ pub fn bundle_listed(
         }
     }
 
-    let _ = VisitMut::visit(query, &mut bundler);
+    let _ = walk::visit_mut(query, &mut bundler);
     tables.iter().map(|table| table.bundles_of(&bundler.runs)).collect()
 }
 

@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 use datafusion::arrow::datatypes::Field;
 use datafusion::catalog::information_schema::INFORMATION_SCHEMA;
 use datafusion::sql::sqlparser::ast::{
-    Expr, OrderBy, OrderByKind, Query, Select, SelectItem, Value, Visit, Visitor, visit_expressions,
+    Expr, OrderBy, OrderByKind, Query, Select, SelectItem, Value, Visitor,
 };
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
@@ -19,6 +19,7 @@ use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
 use crate::source::ColumnRole;
 use crate::source::lists::list_type;
 use crate::sql::syntax::nodes::literal;
+use crate::sql::walk::{self, visit_expressions};
 
 /// From this many columns on, a table or select list gets bundles. With fewer, the planner's
 /// lookups take less than a millisecond.
@@ -50,7 +51,7 @@ impl ColumnUsage {
     /// `None` if the query depends on the names of columns that it does not mention.
     pub fn of(query: &Query) -> Option<Self> {
         let mut usage = Self::default();
-        if query.visit(&mut usage).is_break() {
+        if walk::visit(query, &mut usage).is_break() {
             return None;
         }
 

@@ -16,13 +16,14 @@ use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 
 use super::physical_rule::{PhysicalRule, Plan};
+use crate::sql::walk::TransformDyn;
 
 /// A value from statistics is never NULL, so the schema changes.
 pub(super) const RULE: PhysicalRule =
     PhysicalRule::new("TrustedStatistics", answer_from_statistics).changing_schema();
 
 fn answer_from_statistics(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
-    let optimized = plan.transform_down(|node| {
+    let optimized = plan.transform_down_dyn(|node| {
         if !node.is::<AggregateExec>()
             || node.exists(|below| Ok(has_unreliable_statistics(below)))?
         {

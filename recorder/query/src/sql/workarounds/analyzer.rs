@@ -17,6 +17,7 @@ use super::{
     empty_subquery, guarded_division, narrowing_casts, operator_shortcuts, pruned_columns,
     set_duplicates, simplifications,
 };
+use crate::sql::walk::transform_up_with_subqueries;
 
 /// DataFusion's analyzer rules, after ours.
 pub(crate) fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
@@ -32,7 +33,7 @@ impl AnalyzerRule for RelationalCorrections {
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let mut subqueries = SubqueryJoins::default();
         let mut is_changed = false;
-        let corrected = plan.transform_up_with_subqueries(|node| {
+        let corrected = transform_up_with_subqueries(plan, |node| {
             // A column may have become nullable further down.
             let node = if is_changed { with_current_schema(node)? } else { node };
             let mut corrected = narrowing_casts::keep_try_casts(node)?

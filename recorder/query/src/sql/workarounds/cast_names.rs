@@ -24,13 +24,13 @@ use datafusion::logical_expr::{
 };
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    self, GroupByExpr, Ident, Query, Select, SelectItem, SetExpr, Visit, VisitMut, Visitor,
-    VisitorMut, visit_expressions, visit_expressions_mut,
+    self, GroupByExpr, Ident, Query, Select, SelectItem, SetExpr, Visitor, VisitorMut,
 };
 
 use super::inspect::{columns_of, has_node};
 use super::types::project_as;
 use crate::sql::syntax::nodes::{folded, take};
+use crate::sql::walk::{self, visit_expressions, visit_expressions_mut};
 use crate::sql::{macros, names, statement_to_plan};
 
 const NAME: &str = "named_cast";
@@ -47,7 +47,7 @@ pub(super) async fn plan_statement(
         return statement_to_plan(state, statement).await;
     };
 
-    let has_misread_sort_key = Visit::visit(&*sql, &mut CastAliasSearch).is_break();
+    let has_misread_sort_key = walk::visit(&*sql, &mut CastAliasSearch).is_break();
     let usual = statement_to_plan(state, statement.clone()).await;
     if let Ok(plan) = &usual
         && !has_misread_sort_key
@@ -177,7 +177,7 @@ fn has_nameless_parts(statement: &ast::Statement) -> bool {
 }
 
 fn name_parts(statement: &mut ast::Statement) {
-    let _ = VisitMut::visit(statement, &mut SubqueryNamer);
+    let _ = walk::visit_mut(statement, &mut SubqueryNamer);
     name_casts_and_brackets(statement);
 }
 

@@ -16,8 +16,10 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::logical_expr::{Distinct, DistinctOn, Expr, LogicalPlan};
 use datafusion::sql::sqlparser::ast::{
-    self, OrderByExpr, OrderByKind, Query, SetExpr, Statement, Value, VisitMut, VisitorMut,
+    self, OrderByExpr, OrderByKind, Query, SetExpr, Statement, Value, VisitorMut,
 };
+
+use crate::sql::walk::{self, transform_up_with_subqueries};
 
 /// The name of the mark, which the number of keys follows. No statement can contain this, since the
 /// name of a parameter has no space.
@@ -25,11 +27,11 @@ const MARK: &str = "$distinct keys ";
 
 /// Runs before planning. The plan must then go through [`resolve_distinct_keys`].
 pub(crate) fn mark_distinct_keys(statement: &mut Statement) {
-    let _ = statement.visit(&mut DistinctKeyMarker);
+    let _ = walk::visit_mut(statement, &mut DistinctKeyMarker);
 }
 
 pub(crate) fn resolve_distinct_keys(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let resolved = plan.transform_up_with_subqueries(|mut node| {
+    let resolved = transform_up_with_subqueries(plan, |mut node| {
         let is_changed = match &mut node {
             LogicalPlan::Distinct(Distinct::On(distinct)) => resolve(distinct),
             _ => false,

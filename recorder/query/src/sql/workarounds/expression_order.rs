@@ -15,6 +15,8 @@ use datafusion::logical_expr::{
     ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
+use crate::sql::walk::TransformDyn;
+
 /// Wraps such expressions of a node in `unordered(…)`, if its input may have an order at all.
 pub(super) fn hide_false_orders(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let input = match &node {
@@ -56,7 +58,7 @@ fn hide_in(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     if rounds_integers(&expr, schema) {
         return Ok(Transformed::yes(unordered(expr.unalias())));
     }
-    expr.transform_up(|part| {
+    expr.transform_up_dyn(|part| {
         if breaks_order(&part, schema) {
             Ok(Transformed::yes(unordered(part)))
         } else {

@@ -21,11 +21,12 @@ use datafusion::physical_plan::union::UnionExec;
 
 use super::declared::forget_facts;
 use super::physical_rule::{PhysicalRule, Plan};
+use crate::sql::walk::TransformDyn;
 
 pub(super) const RULE: PhysicalRule = PhysicalRule::new("ForgetFalseConstants", forget_constants);
 
 fn forget_constants(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
-    plan.transform_up(correct_node).data()
+    plan.transform_up_dyn(correct_node).data()
 }
 
 fn correct_node(node: Plan) -> Result<Transformed<Plan>> {

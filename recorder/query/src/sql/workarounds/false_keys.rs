@@ -20,13 +20,14 @@ use datafusion::logical_expr::planner::{
 };
 use datafusion::logical_expr::{Aggregate, Distinct, LogicalPlan};
 use datafusion::sql::parser::Statement;
-use datafusion::sql::sqlparser::ast::{self, GroupByExpr, TableFactor, Visit, Visitor};
+use datafusion::sql::sqlparser::ast::{self, GroupByExpr, TableFactor, Visitor};
 
 use super::cast_names;
 use super::guarded_rule::GuardDecision;
 use super::inspect::{columns_of, has_node};
 use super::subqueries::outer_row_keys;
 use crate::sql::names;
+use crate::sql::walk;
 
 /// Plans a statement as if its subqueries had no unique keys. Falls back on the usual planning if
 /// that fails.
@@ -57,7 +58,7 @@ pub(super) async fn plan_statement(
 }
 
 fn has_grouped_subquery(statement: &ast::Statement) -> bool {
-    statement.visit(&mut GroupedSubquerySearch { query_depth: 0 }).is_break()
+    walk::visit(statement, &mut GroupedSubquerySearch { query_depth: 0 }).is_break()
 }
 
 /// Stops at the first GROUP BY that is not in the outermost query.

@@ -12,10 +12,11 @@ use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
 
 use super::inspect::columns_of;
+use crate::sql::walk::transform_up_with_subqueries;
 
 /// This must come before any other rewrite of the plan's expressions.
 pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| match node {
+    let rewritten = transform_up_with_subqueries(plan, |node| match node {
         LogicalPlan::Aggregate(aggregate) if has_grouping_sets(&aggregate) => {
             with_plain_keys(aggregate)
         }

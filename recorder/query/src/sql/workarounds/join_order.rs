@@ -14,11 +14,12 @@ use datafusion::physical_plan::joins::HashJoinExec;
 
 use super::declared::forget_facts;
 use super::physical_rule::{PhysicalRule, Plan, requires_order};
+use crate::sql::walk::TransformDyn;
 
 pub(super) const RULE: PhysicalRule = PhysicalRule::new("OneSortedSide", forget_one_order);
 
 fn forget_one_order(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
-    let corrected = plan.transform_up(|node| {
+    let corrected = plan.transform_up_dyn(|node| {
         let Some(join) = node.downcast_ref::<HashJoinExec>() else {
             return Ok(Transformed::no(node));
         };

@@ -29,6 +29,7 @@ use super::{
     repeated_order, subquery_order, unique_groups, unproven_order, window_limits,
 };
 use crate::sql::series::OperatorPlanner;
+use crate::sql::walk::transform_up_with_subqueries;
 
 type SharedRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 
@@ -92,7 +93,7 @@ fn correct(plan: LogicalPlan) -> Result<LogicalPlan> {
     if matches!(&plan, LogicalPlan::Explain(explain) if !explain.logical_optimization_succeeded) {
         return Ok(plan);
     }
-    let corrected = plan.transform_up_with_subqueries(|node| {
+    let corrected = transform_up_with_subqueries(plan, |node| {
         computed_lists::compare_each_row(node)?
             .transform_data(guarded_division::guard_filter)?
             .transform_data(filter_bounds::hide_computed_conditions)?

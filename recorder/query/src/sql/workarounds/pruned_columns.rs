@@ -16,6 +16,7 @@ use super::false_keys;
 use super::guarded_rule::GuardDecision;
 use super::inspect::{columns_of, has_node};
 use super::types::project_as;
+use crate::sql::walk::transform_up_with_subqueries;
 
 /// Wraps the first rows of a recursive query in an alias, during analysis. The rule leaves a
 /// recursive query alone if it reads a subquery of another name.
@@ -35,7 +36,7 @@ pub(super) fn guard_plan(plan: &LogicalPlan) -> Result<GuardDecision> {
     if !has_node(plan, |node| false_keys::groups_unique_rows(node) || repeats_its_input(node))? {
         return Ok(GuardDecision::Apply);
     }
-    let corrected = plan.clone().transform_up_with_subqueries(|node| {
+    let corrected = transform_up_with_subqueries(plan.clone(), |node| {
         let is_repeated = repeats_its_input(&node);
         let corrected = match node {
             LogicalPlan::Aggregate(aggregate) => false_keys::with_certain_keys(aggregate)?,

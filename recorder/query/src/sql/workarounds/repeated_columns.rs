@@ -11,12 +11,13 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, Select, SelectItem, SelectItemQualifiedWildcardKind, VisitMut, VisitorMut,
+    Expr, Ident, Select, SelectItem, SelectItemQualifiedWildcardKind, VisitorMut,
 };
 
 use super::false_keys;
 use crate::sql::names;
 use crate::sql::syntax::nodes::take;
+use crate::sql::walk;
 
 /// Plans a statement with all workarounds that may need a second attempt. This is the outermost of
 /// them. Repetitions get names such as `sym_1` only if the statement fails as it is written.
@@ -36,7 +37,7 @@ pub(crate) async fn plan_statement(
 fn with_numbered_repetitions(statement: &Statement) -> Option<Statement> {
     let mut numbered = statement.clone();
     let mut namer = RepetitionNamer { has_named: false };
-    let _ = names::syntax_tree(&mut numbered)?.visit(&mut namer);
+    let _ = walk::visit_mut(names::syntax_tree(&mut numbered)?, &mut namer);
     namer.has_named.then_some(numbered)
 }
 

@@ -12,11 +12,12 @@ use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::sql::sqlparser::ast::{
-    self, Distinct, OrderByKind, Query, SelectItem, SetExpr, Statement, Value, VisitMut, VisitorMut,
+    self, Distinct, OrderByKind, Query, SelectItem, SetExpr, Statement, Value, VisitorMut,
 };
 
 use crate::sql::macros::name_among;
 use crate::sql::syntax::nodes::{folded, literal};
+use crate::sql::walk::{self, transform_up_with_subqueries};
 
 // The parameters, or marks, are named by one of these prefixes and the column's alias or index. No
 // statement can contain them, since the name of a parameter has no space.
@@ -25,12 +26,12 @@ const MARK_OF_INDEX: &str = "$result index ";
 
 /// Runs before planning. The plan must then go through [`resolve_result_columns`].
 pub(crate) fn mark_result_columns(statement: &mut Statement) {
-    let _ = statement.visit(&mut SortKeyMarker);
+    let _ = walk::visit_mut(statement, &mut SortKeyMarker);
 }
 
 /// Replaces each mark in a sort by the column that it stands for.
 pub(crate) fn resolve_result_columns(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let resolved = plan.transform_up_with_subqueries(|node| match node {
+    let resolved = transform_up_with_subqueries(plan, |node| match node {
         LogicalPlan::Sort(ref sort) => {
             let result = Arc::clone(sort.input.schema());
             node.map_expressions(|key| match marked_column(&key, &result) {

@@ -10,12 +10,14 @@ use std::ops::ControlFlow;
 use datafusion::execution::SessionState;
 use datafusion::sql::sqlparser::ast::{
     Distinct, ExcludeSelectItem, Expr, Function, GroupByExpr, Ident, ObjectName, OrderByKind,
-    PipeOperator, Query, Select, SelectItem, SetExpr, Statement, VisitMut, VisitorMut,
-    WildcardAdditionalOptions, visit_expressions,
+    PipeOperator, Query, Select, SelectItem, SetExpr, Statement, VisitorMut,
+    WildcardAdditionalOptions,
 };
 
+use crate::sql::walk::{self, visit_expressions};
+
 pub(crate) fn rename_sort_keys(statement: &mut Statement, state: &SessionState) {
-    let _ = statement.visit(&mut SortKeyRenamer { state });
+    let _ = walk::visit_mut(statement, &mut SortKeyRenamer { state });
 }
 
 struct SortKeyRenamer<'a> {

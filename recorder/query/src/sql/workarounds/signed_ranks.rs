@@ -23,6 +23,7 @@ use super::types::project_as;
 use super::union_types::with_current_schema;
 use crate::sql::hidden::{has_expression, rewrite_expressions};
 use crate::sql::lists;
+use crate::sql::walk::transform_up_with_subqueries;
 
 pub(crate) fn compute_with_signed_ranks(plan: LogicalPlan) -> Result<LogicalPlan> {
     let has_counts = |node: &LogicalPlan| {
@@ -33,7 +34,7 @@ pub(crate) fn compute_with_signed_ranks(plan: LogicalPlan) -> Result<LogicalPlan
     }
 
     let mut has_changed = false;
-    let rewritten = plan.transform_up_with_subqueries(|node| {
+    let rewritten = transform_up_with_subqueries(plan, |node| {
         let inputs: Vec<LogicalPlan> = node.inputs().into_iter().cloned().collect();
         let node = match node {
             LogicalPlan::Union(union) => with_signed_branches(union)?,

@@ -5,13 +5,14 @@
 //! and anything else.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::sorts::sort::SortExec;
 
 use super::declared::forget_facts;
 use super::physical_rule::{PhysicalRule, Plan, count_nodes, requires_order};
+use crate::sql::walk::TransformDyn;
 
 pub(super) const RULE: PhysicalRule = PhysicalRule::new("ForgetUniqueGroups", forget_unique_keys);
 
@@ -22,7 +23,7 @@ fn forget_unique_keys(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
     }
 
     // Hide what DataFusion believes about the result of each final aggregate.
-    let corrected = plan.transform_up(|node| {
+    let corrected = plan.transform_up_dyn(|node| {
         let mode = node.downcast_ref::<AggregateExec>().map(AggregateExec::mode);
         Ok(match mode {
             None | Some(AggregateMode::Partial) => Transformed::no(node),

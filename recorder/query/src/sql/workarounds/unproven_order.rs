@@ -16,6 +16,7 @@ use datafusion::physical_plan::ExecutionPlanProperties;
 use datafusion::physical_plan::sorts::sort::SortExec;
 
 use super::physical_rule::{PhysicalRule, Plan};
+use crate::sql::walk::TransformDyn;
 
 /// This takes the place of DataFusion's last check, `SanityCheckPlan`.
 pub(super) const RULE: PhysicalRule = PhysicalRule::new("RepairAndCheck", repair_and_check);
@@ -26,7 +27,7 @@ fn repair_and_check(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
         Err(error) => error,
     };
     // An operator that now reads from a sort of its own needs no proof of that order.
-    let repaired = plan.transform_up(sort_inputs)?;
+    let repaired = plan.transform_up_dyn(sort_inputs)?;
     if !repaired.transformed || repaired.data.exists(|node| Ok(lacks_distribution(node)))? {
         return Err(error);
     }

@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Result, internal_err};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_expr::expressions::Column;
@@ -21,13 +21,14 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, InputOrd
 
 use super::declared::declare;
 use super::physical_rule::{PhysicalRule, Plan};
+use crate::sql::walk::TransformDyn;
 
 /// This rule must follow all rules that build window operators.
 pub(crate) const SORTED_PARTITIONS: PhysicalRule =
     PhysicalRule::new("SortedPartitions", declare_all_partitions);
 
 fn declare_all_partitions(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
-    plan.transform_up(declare_partitions).data()
+    plan.transform_up_dyn(declare_partitions).data()
 }
 
 fn declare_partitions(node: Plan) -> Result<Transformed<Plan>> {

@@ -24,6 +24,7 @@ use crate::sql::series::plans::{
     aggregate, column_named, columns_of, intern, join_groups, project,
 };
 use crate::sql::series::sweep::total_names;
+use crate::sql::walk::TransformDyn;
 
 /// A plan that replaces an aggregate, or `None` if none of its functions needs one. With
 /// `fills_gaps`, the count of a group without rows is NULL, as in any empty bucket.
@@ -228,7 +229,7 @@ impl<'a> BranchPlanner<'a> {
                 None => Transformed::no(part),
             })
         };
-        exprs.iter().map(|expr| expr.clone().transform_down(replace_key).data()).collect()
+        exprs.iter().map(|expr| expr.clone().transform_down_dyn(replace_key).data()).collect()
     }
 
     fn branch(&self, groups: LogicalPlan, results: Vec<FunctionResult>) -> Result<Branch> {

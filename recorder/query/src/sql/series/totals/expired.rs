@@ -8,7 +8,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::datasource::provider_as_source;
 use datafusion::functions::core::expr_fn::coalesce;
@@ -26,6 +26,7 @@ use crate::sql::SourceProvider;
 use crate::sql::series::plans::{columns_of, filter, intern, project, union};
 use crate::sql::series::sweep::ReadingLayout;
 use crate::sql::series::trace::{ReplayPurpose, replay, stored_trace};
+use crate::sql::walk::TransformDyn;
 
 /// The condition that a time is in some ranges.
 pub(super) fn is_within(time: &Expr, ranges: &Ranges) -> Expr {
@@ -214,7 +215,7 @@ fn replay_windows(
 }
 
 fn replace_columns(expr: &Expr, mut replace: impl FnMut(&Column) -> Result<Expr>) -> Result<Expr> {
-    let replaced = expr.clone().transform_up(|part| match &part {
+    let replaced = expr.clone().transform_up_dyn(|part| match &part {
         Expr::Column(column) => replace(column).map(Transformed::yes),
         _ => Ok(Transformed::no(part)),
     });

@@ -18,6 +18,7 @@ use super::call::{Timeline, TotalCall};
 use crate::sql::asof::mark::is_mark;
 use crate::sql::series::plans::{column_named, columns_of, project};
 use crate::sql::series::range::without_zone;
+use crate::sql::walk::TransformDyn;
 
 /// The budget for inlining: definitions that use a column several times could grow exponentially.
 const MAX_ADDED_NODES: usize = 100_000;
@@ -235,7 +236,7 @@ impl LoweredAggregate {
         let schema = self.rows.schema();
         let time = self.timeline.time.clone().cast_to(&paired.get_type(schema)?, schema)?;
         for expr in self.span_exprs_mut() {
-            let replaced = expr.clone().transform_up(|part| {
+            let replaced = expr.clone().transform_up_dyn(|part| {
                 let is_paired = part == *paired && part.any_column_refs();
                 Ok(if is_paired { Transformed::yes(time.clone()) } else { Transformed::no(part) })
             });
@@ -270,7 +271,7 @@ fn substitute(
     definitions: &[Expr],
     budget: &mut usize,
 ) -> Result<Expr> {
-    let replaced = expr.clone().transform_up(|part| {
+    let replaced = expr.clone().transform_up_dyn(|part| {
         let index = part.try_as_col().and_then(|column| schema.maybe_index_of_column(column));
         let Some(index) = index else { return Ok(Transformed::no(part)) };
         if *budget == 0 {

@@ -8,7 +8,7 @@
 //! returns *spans*, the pieces of time in which no context changes, with a column for each context.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchemaRef, ExprSchema, Result};
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, cast, when};
@@ -21,6 +21,7 @@ use crate::sql::series::measure::Course;
 use crate::sql::series::plans::{column_named, contains, intern};
 use crate::sql::series::sweep::{SPAN_TIME, SweptTotal, context_name, series_name, signal_name};
 use crate::sql::series::trace::ReplayPurpose;
+use crate::sql::walk::TransformDyn;
 
 /// What is computed from each row, and then held.
 #[derive(PartialEq)]
@@ -73,7 +74,7 @@ impl Signals {
     /// Restates an expression on rows as one on spans. Its largest parts without the time become
     /// contexts.
     pub fn on_spans(&mut self, expr: &Expr) -> Result<Expr> {
-        let restated = expr.clone().transform_down(|part| {
+        let restated = expr.clone().transform_down_dyn(|part| {
             if part == self.time {
                 let data_type = part.get_type(&self.schema)?;
                 let time = column_named(SPAN_TIME);
@@ -197,7 +198,7 @@ impl Signals {
     /// Restates an expression in terms of the sweep's columns, and registers the signals in it.
     fn hold(&mut self, expr: Expr, purpose: ReplayPurpose) -> Result<HeldExpr> {
         let mut signals = Vec::new();
-        let held = expr.transform_down(|part| {
+        let held = expr.transform_down_dyn(|part| {
             if let Some(index) = self.series.iter().position(|key| *key == part) {
                 return Ok(replaced(column_named(series_name(index))));
             }

@@ -14,6 +14,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::columns::{OutputColumn, normalized, quoted};
 use super::joins::RewrittenFrom;
+use crate::sql::walk;
 
 /// Gives a `SELECT` its rewritten `FROM`, and adapts its other clauses to that.
 pub(super) fn replace_in_select(
@@ -69,7 +70,7 @@ fn expand_items(written: Vec<SelectItem>, from: &RewrittenFrom) -> Result<Vec<Se
 
 /// Replaces the names of keys in a part of a query, but not in its subqueries.
 pub(super) fn replace_keys(part: &mut impl VisitMut, columns: &[OutputColumn]) {
-    let _ = part.visit(&mut KeyReplacer { columns, subquery_depth: 0 });
+    let _ = walk::visit_mut(part, &mut KeyReplacer { columns, subquery_depth: 0 });
 }
 
 struct KeyReplacer<'a> {

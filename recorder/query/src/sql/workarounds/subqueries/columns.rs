@@ -7,10 +7,11 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, lit};
 
+use crate::sql::walk::TransformDyn;
 use crate::sql::workarounds::inspect::columns_of;
 
 /// Makes up names that no other column of the plan has.
@@ -82,7 +83,7 @@ pub(super) fn is_correlated(plan: &LogicalPlan) -> bool {
 
 /// Replaces the columns of `schema` by the values at their positions.
 pub(super) fn substitute(expr: Expr, schema: &DFSchema, values: &[Expr]) -> Result<Expr> {
-    let replaced = expr.unalias().transform_up(|part| match &part {
+    let replaced = expr.unalias().transform_up_dyn(|part| match &part {
         Expr::Column(column) => {
             Ok(Transformed::yes(values[schema.index_of_column(column)?].clone()))
         }
@@ -94,7 +95,7 @@ pub(super) fn substitute(expr: Expr, schema: &DFSchema, values: &[Expr]) -> Resu
 /// Replaces outer references to the columns of `schema` by the values at their positions. Those to
 /// queries further out stay.
 pub(super) fn bind(expr: Expr, schema: &DFSchema, values: &[Expr]) -> Result<Expr> {
-    let bound = expr.transform_up(|part| {
+    let bound = expr.transform_up_dyn(|part| {
         if let Expr::OuterReferenceColumn(_, column) = &part
             && let Some(position) = schema.maybe_index_of_column(column)
         {
@@ -107,7 +108,7 @@ pub(super) fn bind(expr: Expr, schema: &DFSchema, values: &[Expr]) -> Result<Exp
 
 /// An expression of the outer query, as its subquery would write it.
 pub(super) fn seen_from_inside(expr: Expr, outer: &DFSchema) -> Result<Expr> {
-    let moved = expr.transform_up(|part| match part {
+    let moved = expr.transform_up_dyn(|part| match part {
         Expr::Column(column) if let Some(position) = outer.maybe_index_of_column(&column) => {
             let field = Arc::clone(&outer.fields()[position]);
             Ok(Transformed::yes(Expr::OuterReferenceColumn(field, column)))

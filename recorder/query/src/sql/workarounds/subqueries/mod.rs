@@ -32,6 +32,7 @@ pub(super) use dependent::outer_row_keys;
 use membership::MembershipTest;
 
 use crate::sql::hidden::{has_expression, rewrite_expressions};
+use crate::sql::walk::TransformDyn;
 
 /// Replaces the subqueries of one plan.
 #[derive(Default)]
@@ -101,7 +102,7 @@ impl SubqueryJoins {
                 after_joins.extend(test.keep_rows(&mut input, &mut self.names)?);
             } else {
                 after_joins
-                    .push(condition.transform_up(|expr| self.replace(expr, &mut input))?.data);
+                    .push(condition.transform_up_dyn(|expr| self.replace(expr, &mut input))?.data);
             }
         }
         restore_columns(filtered(input, after_joins)?, columns)
@@ -130,7 +131,7 @@ impl SubqueryJoins {
             self.replace(expr, if reads_left { &mut left } else { &mut right })
         };
         if let Some(condition) = join.filter.take() {
-            join.filter = Some(condition.transform_up(&mut replace_on_one_side)?.data);
+            join.filter = Some(condition.transform_up_dyn(&mut replace_on_one_side)?.data);
         }
         join.left = Arc::new(left);
         join.right = Arc::new(right);

@@ -24,6 +24,7 @@ use super::coalesced_text;
 use super::interval_order::is_interval;
 use crate::sql::hidden::rewrite_expressions;
 use crate::sql::temporal::span::INTERVAL;
+use crate::sql::walk::transform_up_with_subqueries;
 use crate::sql::workarounds::inspect::input_schema;
 
 /// Plans a statement. The types of arguments are not known before, so only one that fails is
@@ -44,7 +45,7 @@ pub(crate) async fn statement_to_plan(
     lenient.register_udf(Arc::new(coalesced_text::STAND_IN.function()))?;
     let plan = lenient.statement_to_plan(statement).await?;
 
-    let restored = plan.transform_up_with_subqueries(|node| {
+    let restored = transform_up_with_subqueries(plan, |node| {
         let schema = merge_schema(&node.inputs());
         rewrite_expressions(node, |expr| {
             restore(expr, &schema).transform_data(|expr| coalesced_text::restore(expr, &schema))

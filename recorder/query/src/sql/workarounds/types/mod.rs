@@ -50,6 +50,7 @@ use super::inspect::input_schema;
 use super::union_types::with_current_schema;
 use crate::sql::hidden::{has_expression, rewrite_expressions};
 use crate::sql::temporal::{patterns, time_text};
+use crate::sql::walk::transform_up_with_subqueries;
 
 /// Registers what the corrected plans call. Other recorders need these, too.
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
@@ -100,7 +101,7 @@ fn rewrite_nodes(
     rewrite: impl Fn(LogicalPlan) -> Result<Transformed<LogicalPlan>>,
 ) -> Result<LogicalPlan> {
     let mut has_changed = false;
-    let rewritten = plan.transform_up_with_subqueries(|node| {
+    let rewritten = transform_up_with_subqueries(plan, |node| {
         let node = rewrite(node)?;
         // A union still has the types of its first branch.
         has_changed |= node.transformed || matches!(node.data, LogicalPlan::Union(_));
