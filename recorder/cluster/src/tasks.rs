@@ -3,6 +3,8 @@
 //! A runtime that shuts down does not wait for a task that is in `block_in_place`. If that task
 //! then uses a timer, it panics. So these tasks are ended before their runtime.
 
+use std::pin::Pin;
+
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -26,6 +28,8 @@ impl Tasks {
     where
         F: Future<Output: Send> + Send + 'static,
     {
+        // Otherwise the runtime's code for a task is compiled again for each kind of work.
+        let work: Pin<Box<dyn Future<Output = F::Output> + Send>> = Box::pin(work);
         self.runtime.spawn(self.track(work))
     }
 
