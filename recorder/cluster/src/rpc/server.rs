@@ -95,8 +95,8 @@ async fn serve_connection(
 }
 
 fn requested_upgrade(frame: &Frame) -> Option<Service> {
-    let header: FrameHeader<Request> = serde_json::from_slice(&frame.header).ok()?;
-    match header.message {
+    let header: FrameHeader<serde_json::Value> = serde_json::from_slice(&frame.header).ok()?;
+    match serde_json::from_value(header.message).ok()? {
         Request::Upgrade => Some(Service::Tasks),
         Request::UpgradeTo { service } => Some(service),
         _ => None,
