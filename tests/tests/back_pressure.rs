@@ -26,6 +26,9 @@ const BEHIND_BYTES: usize = 16 << 20;
 /// A writer that is not held up overflows the budget many times over in this time.
 const STALL: Duration = Duration::from_secs(4);
 
+/// So many samples of 8 KiB would fill the whole budget.
+const MORE_THAN_A_BACKLOG: u64 = BUDGET_BYTES as u64 / 8192;
+
 const DDSPERF_TOPIC: &str = "DDSPerfRDataKS";
 
 /// Appends stall while it is locked for writing.
@@ -60,8 +63,8 @@ enum Blocking {
     Never,
 }
 
-/// Records a topic through a stall. Returns how many samples the recorder has counted as lost,
-/// after checking that against the gaps in the writer's sequence numbers.
+/// Records a topic through a stall. Returns how many samples are missing between the first and the
+/// last recorded one, after checking that the recorder has counted them as lost.
 fn lost_in_a_stall(topic: &str, blocking: Blocking, start_writer: impl Fn(u16) -> Child) -> u64 {
     tidewire_memory::set_budget(BUDGET_BYTES);
     let domain = free_domain();
@@ -93,8 +96,12 @@ fn lost_in_a_stall(topic: &str, blocking: Blocking, start_writer: impl Fn(u16) -
     let resumed_at = tidewire_bus::now_ns();
     let recorded_before = recorded();
     drop(stall);
-    until("the backlog and more", || recorded() > recorded_before + 10_000);
-    let lost = recorder.stop(Duration::ZERO).unwrap().topics[0].lost;
+    until("the backlog", || recorded() > recorded_before + MORE_THAN_A_BACKLOG);
+    let after_stall = recorder.stats().topics.remove(0);
+    until("a sample after all that were counted", || {
+        recorded() > after_stall.recorded + MORE_THAN_A_BACKLOG
+    });
+    let at_end = recorder.stop(Duration::ZERO).unwrap().topics.remove(0);
 
     let recording = StoreReader::open(dir.path()).unwrap();
     let read = recording.merged_at(&[topic], None, None, None).unwrap();
@@ -102,8 +109,12 @@ fn lost_in_a_stall(topic: &str, blocking: Blocking, start_writer: impl Fn(u16) -
     assert!(samples.last().unwrap().info.reception_time > resumed_at, "the writer goes on");
     let numbers = samples.iter().map(|sample| sample.info.sequence);
     let span = numbers.clone().max().unwrap() - numbers.min().unwrap() + 1;
-    assert_eq!(span - samples.len() as u64, lost);
-    lost
+    let missing = span - samples.len() as u64;
+    // The two counts are equal unless a busy machine has kept the recorder behind. Then the last one
+    // includes what the writer still owed at the stop, which leaves no gap.
+    let counted = after_stall.lost..=at_end.lost;
+    assert!(counted.contains(&missing), "{missing} are missing, and {counted:?} were counted");
+    missing
 }
 
 /// `history` is `all` or a depth. Returns `None` if `ddsperf` is not installed.
