@@ -122,6 +122,7 @@ fn an_older_window_of_a_rollup_does_not_replace_a_newer_one() {
     assert_eq!(node.web().sql(ROLLUP_TOTALS), "2,2");
 
     restore(&repository, &node, &["--table", "tidewire.autogen.old"]).succeeds();
+    restore(&repository, &node, &["--table", r#"tidewire."autogen"."old""#]).succeeds();
 
     assert_eq!(node.web().sql(ROLLUP_TOTALS), "2,2");
 }

@@ -67,7 +67,6 @@ pub fn run(
     args: &ServerArgs,
     json: bool,
 ) -> anyhow::Result<()> {
-    let selection = Selection { tables: args.tables.clone(), databases: args.databases.clone() };
     let client = server.client()?;
     // A wrong address or token should show before the download, which may take hours.
     let empty_part = Part::Samples(Default::default()).encode();
@@ -82,7 +81,9 @@ pub fn run(
     progress.clear();
     let readers = readers?;
     let exporters = readers.iter().map(Exporter::new).collect::<Result<Vec<_>, _>>()?;
-    check_names(&readers, &exporters, &selection)?;
+    check_databases(&readers, &args.databases)?;
+    let tables = resolve_tables(&exporters, &args.tables)?;
+    let selection = Selection { tables, databases: args.databases.clone() };
 
     let mut upload =
         Upload { client, progress, sent_bytes: 0, tables: BTreeSet::new(), failure: None };
@@ -138,25 +139,47 @@ fn download(
     Ok(readers)
 }
 
-/// Fails unless the backup has all selected tables and databases.
-fn check_names(
-    readers: &[StoreReader],
-    exporters: &[Exporter<'_>],
-    selection: &Selection,
-) -> anyhow::Result<()> {
+/// The names under which the backup has the wanted tables. Fails if it lacks one.
+fn resolve_tables(exporters: &[Exporter<'_>], wanted: &[String]) -> anyhow::Result<Vec<String>> {
     let sources: Vec<_> = exporters.iter().flat_map(Exporter::sources).collect();
-    let is_known = |name: &&String| sources.iter().any(|source| source.is_named(name));
-    if let Some(name) = selection.tables.iter().find(|name| !is_known(name)) {
-        let titles = sources.iter().map(|source| source.title.clone()).collect();
-        bail!("it has no table `{}`; it has {}", plain(name), listed(&titles));
-    }
+    let is_known = |name: &String| sources.iter().any(|source| source.is_named(name));
 
+    let mut tables = Vec::new();
+    for name in wanted {
+        // Quotes may be part of a table's name, so the text as it stands is tried first.
+        let Some(known) = [name.clone(), without_sql_quotes(name)].into_iter().find(is_known)
+        else {
+            let titles = sources.iter().map(|source| source.title.clone()).collect();
+            bail!("it has no table `{}`; it has {}", plain(name), listed(&titles));
+        };
+        tables.push(known);
+    }
+    Ok(tables)
+}
+
+/// Turns `plant."line 1"` into `plant.line 1`. Within quotes, two quotes stand for one.
+fn without_sql_quotes(name: &str) -> String {
+    let mut bare = String::new();
+    let mut is_in_quotes = false;
+    let mut chars = name.chars().peekable();
+    while let Some(char) = chars.next() {
+        if char != '"' || (is_in_quotes && chars.next_if_eq(&'"').is_some()) {
+            bare.push(char);
+        } else {
+            is_in_quotes = !is_in_quotes;
+        }
+    }
+    bare
+}
+
+/// Fails unless the backup has all wanted databases.
+fn check_databases(readers: &[StoreReader], wanted: &[String]) -> anyhow::Result<()> {
     let mut databases = BTreeSet::new();
     for reader in readers {
         databases.extend(reader.tables().catalog().databases.keys().cloned());
     }
     databases.remove(tidewire_store::replication::shards::INTERNAL_DATABASE);
-    if let Some(name) = selection.databases.iter().find(|name| !databases.contains(*name)) {
+    if let Some(name) = wanted.iter().find(|name| !databases.contains(*name)) {
         bail!("it has no database `{}`; it has {}", plain(name), listed(&databases));
     }
     Ok(())
