@@ -148,8 +148,7 @@ fn print_report(report: &BackupReport, repository: &Repository, json: bool) -> a
 fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>> {
     let reason = match client.flush() {
         Ok(()) => return Ok(None),
-        // An earlier release cannot parse the request, and all that comes back is serde's message.
-        Err(error) if error.to_string().contains("unknown variant") => {
+        Err(error) if is_unknown_request(&error) => {
             "its recorder runs an earlier release".to_owned()
         }
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
@@ -166,4 +165,9 @@ fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>>
         }
     };
     Ok(Some(format!("the backup may lack the newest rows of the cluster: {reason}")))
+}
+
+/// An earlier release cannot parse a newer request, and all that it sends back is serde's message.
+fn is_unknown_request(error: &std::io::Error) -> bool {
+    error.to_string().contains("unknown variant")
 }
