@@ -8,11 +8,12 @@ use std::collections::HashMap;
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 use tidewire_influxql::calendar::MAX_FIXED_LENGTH;
 
 use crate::sql::series::{GAPFILL, WALL_CLOCK};
+use crate::sql::walk::{WalkDyn, apply_with_subqueries};
 use crate::sql::{HOP, SECOND, SESSION, interval, is_session, unit};
 
 pub(super) const TIME: &str = "time";
@@ -59,7 +60,7 @@ pub(super) struct PlanWindows {
 impl PlanWindows {
     pub fn find(plan: &LogicalPlan) -> Result<Self> {
         let mut windows = Self::default();
-        plan.apply_with_subqueries(|node| windows.visit_node(node))?;
+        apply_with_subqueries(plan, |node| windows.visit_node(node))?;
         Ok(windows)
     }
 
@@ -96,7 +97,7 @@ impl PlanWindows {
         }
 
         for expr in node.expressions() {
-            expr.apply(|expr| {
+            expr.apply_dyn(|expr| {
                 self.visit_expr(expr);
                 Ok(TreeNodeRecursion::Continue)
             })?;
@@ -156,7 +157,7 @@ fn longest_bucket(size: i64, args: &[Expr]) -> i64 {
 /// The first table with a time that a plan reads.
 fn first_table_with_time(plan: &LogicalPlan) -> Result<Option<String>> {
     let mut found = None;
-    plan.apply(|node| {
+    plan.apply_dyn(|node| {
         if let LogicalPlan::TableScan(scan) = node
             && has_time(node)
         {

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::config::ConfigOptions;
 use datafusion::error::Result;
 use datafusion::execution::context::SessionContext;
@@ -30,7 +30,7 @@ use super::session::{distributed_session, session_with_rule};
 use super::tasks::{TaskCodec, TasksExec, route_tasks, split_tasks};
 use crate::source::shards::ClusterSession;
 use crate::source::shards::protocol::WorkerRequest;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 use crate::sql::{ScanExec, buffer_start, limits};
 
 /// Sending fewer rows than this is faster than starting tasks.
@@ -45,7 +45,7 @@ pub async fn run_in_groups(
     let local = context.state();
     let state = session_with_rule(&local, Arc::new(AggregateInGroups));
     let plan = state.create_physical_plan(logical).await?;
-    if !plan.exists(|node| Ok(node.is::<RecordersExec>()))? {
+    if !plan.exists_dyn(|node| Ok(node.is::<RecordersExec>()))? {
         return execute_stream(plan, state.task_ctx());
     }
 
@@ -118,7 +118,9 @@ impl PhysicalOptimizerRule for AggregateInGroups {
         _: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         // Each iteration of a recursive query would repeat the tasks, and they have no metrics.
-        if plan.exists(|node| Ok(node.is::<RecursiveQueryExec>() || node.is::<AnalyzeExec>()))? {
+        if plan
+            .exists_dyn(|node| Ok(node.is::<RecursiveQueryExec>() || node.is::<AnalyzeExec>()))?
+        {
             return Ok(plan);
         }
         plan.transform_down_dyn(distribute_aggregate).data()

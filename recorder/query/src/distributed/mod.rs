@@ -25,7 +25,6 @@ mod worker;
 use std::fmt;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::TreeNode;
 use datafusion::error::Result;
 use datafusion::execution::context::SessionContext;
 use datafusion::execution::{SendableRecordBatchStream, SessionState};
@@ -53,6 +52,7 @@ use rule::DistributeAggregates;
 use session::{distributed_session, session_with_rule};
 
 use crate::sql::buffer_start;
+use crate::sql::walk::WalkDyn;
 
 /// Distributes queries among peers.
 pub(crate) struct Coordinator {
@@ -84,7 +84,7 @@ impl Coordinator {
         let rule = Arc::new(DistributeAggregates::new(self.peers.clone()));
         let state = session_with_rule(&local, rule.clone());
         let plan = state.create_physical_plan(logical).await?;
-        if !plan.exists(|node| Ok(node.is::<RecordersExec>()))? {
+        if !plan.exists_dyn(|node| Ok(node.is::<RecordersExec>()))? {
             return execute_stream(plan, state.task_ctx());
         }
 

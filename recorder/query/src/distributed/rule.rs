@@ -7,7 +7,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::config::ConfigOptions;
 use datafusion::error::Result;
 use datafusion::physical_expr::PhysicalExpr;
@@ -28,7 +28,7 @@ use super::assign::{DataLocation, NEVER, Span, assign};
 use super::nodes::{RecordersExec, RemoteScan, RemoteScanExec};
 use super::peers::Peers;
 use crate::sql::ScanExec;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// Distributes partial aggregates over large scans.
 #[derive(Debug)]
@@ -85,7 +85,7 @@ impl PhysicalOptimizerRule for DistributeAggregates {
         _: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         // Each iteration of a recursive query would repeat the remote work.
-        if plan.exists(|node| Ok(node.is::<RecursiveQueryExec>()))? {
+        if plan.exists_dyn(|node| Ok(node.is::<RecursiveQueryExec>()))? {
             return Ok(plan);
         }
         plan.transform_down_dyn(|node| self.distribute(node)).map(|plan| plan.data)
@@ -150,7 +150,7 @@ fn is_self_contained(aggregate: &AggregateExec) -> bool {
 /// Whether a peer can evaluate an expression: only the coordinator has the results of scalar
 /// subqueries.
 fn is_portable(expr: &Arc<dyn PhysicalExpr>) -> bool {
-    expr.exists(|expr| Ok(expr.is::<ScalarSubqueryExpr>())).is_ok_and(|depends| !depends)
+    expr.exists_dyn(|expr| Ok(expr.is::<ScalarSubqueryExpr>())).is_ok_and(|depends| !depends)
 }
 
 /// The node as a scan that can be split. One with a limit would then return other rows. Peers also

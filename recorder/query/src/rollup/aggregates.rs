@@ -19,7 +19,7 @@ use tidewire_store::rollups::ROWS;
 
 use super::percentile::rollup_percentile;
 use crate::source::{ARRIVAL_COLUMN, time_type};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 use crate::sql::{max, min};
 
 #[derive(Clone, Copy, PartialEq)]

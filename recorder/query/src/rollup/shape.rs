@@ -19,7 +19,7 @@ use super::aggregates::RollupAggregate;
 use crate::source::lists::list_type;
 use crate::source::{ColumnRole, IndexFilter, TableSource, depends_only_on};
 use crate::sql::series::source_of;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 use crate::sql::{SECOND, interval, unit};
 
 const DAY: i64 = 86_400 * SECOND;

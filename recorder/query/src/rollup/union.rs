@@ -27,7 +27,7 @@ use super::shape::RollupQuery;
 use crate::source::{time_literal, time_type};
 use crate::sql::SourceProvider;
 use crate::sql::series::{Share, restore_key};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// Builds the plan. At least one of the shares must have windows to read.
 pub(super) fn plan(query: &RollupQuery<'_>, shares: &[Share]) -> Result<LogicalPlan> {

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field};
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, Result, ScalarValue, TableReference};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -19,7 +19,7 @@ use datafusion::logical_expr::{
 };
 
 use super::SourceProvider;
-use super::walk::TransformDyn;
+use super::walk::{WalkDyn, map_expressions};
 use crate::source::TableSource;
 
 /// Returns the name of the hidden column that belongs to a column of a table.
@@ -131,7 +131,7 @@ impl<'a> HiddenColumns<'a> {
 
         let mut first_time = None;
         if is_time(expr, schema) {
-            expr.apply(|part| match part {
+            expr.apply_dyn(|part| match part {
                 Expr::Column(column) if is_time(part, schema) => {
                     first_time = Some(column.clone());
                     Ok(TreeNodeRecursion::Stop)
@@ -300,7 +300,7 @@ fn is_time(expr: &Expr, schema: &DFSchema) -> bool {
 /// Replaces the input of a node at this index.
 fn with_input(node: LogicalPlan, index: usize, input: LogicalPlan) -> Result<LogicalPlan> {
     let mut position = 0;
-    let node = node.map_children(|old| {
+    let node = node.map_children_dyn(|old| {
         let child = if position == index { input.clone() } else { old };
         position += 1;
         Ok(Transformed::yes(child))
@@ -318,9 +318,9 @@ pub(super) fn rewrite_expressions(
         let name = names.save(&expr);
         Ok(expr.transform_up_dyn(&mut replace)?.update_data(|expr| name.restore(expr)))
     };
-    node.map_expressions(|expr| match expr {
+    map_expressions(node, |expr| match expr {
         // Each key of a grouping set is a column with a name of its own.
-        Expr::GroupingSet(_) => expr.map_children(&mut rewrite),
+        Expr::GroupingSet(_) => expr.map_children_dyn(&mut rewrite),
         _ => rewrite(expr),
     })
 }
@@ -328,7 +328,7 @@ pub(super) fn rewrite_expressions(
 /// Whether any part of a node's expressions passes a test.
 pub(super) fn has_expression(node: &LogicalPlan, test: fn(&Expr) -> bool) -> Result<bool> {
     let search = node.apply_expressions(|expr| {
-        let is_found = expr.exists(|part| Ok(test(part)))?;
+        let is_found = expr.exists_dyn(|part| Ok(test(part)))?;
         Ok(if is_found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
     Ok(search == TreeNodeRecursion::Stop)

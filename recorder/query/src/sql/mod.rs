@@ -41,6 +41,7 @@ pub(crate) mod pattern;
 mod provider;
 pub(crate) mod rewrite;
 mod robot;
+mod scalars;
 mod scan;
 pub(crate) mod series;
 mod session;

@@ -17,6 +17,7 @@ use tidewire_qos::names::{matches, ros_topic};
 use super::SourceProvider;
 use super::limits::MAX_RELATIONS;
 use super::names::TableColumns;
+use super::walk::apply_with_subqueries;
 use super::wide::Bundles;
 use crate::error::QueryError;
 use crate::source::{Catalog, TableId, TableSource};
@@ -157,7 +158,7 @@ impl PatternTable {
 /// Applies the limit on the tables of a statement to its plan, in which patterns are expanded.
 pub(crate) fn check_scan_count(plan: &LogicalPlan) -> Result<()> {
     let mut scans = 0;
-    plan.apply_with_subqueries(|node| {
+    apply_with_subqueries(plan, |node| {
         if matches!(node, LogicalPlan::TableScan(_)) {
             scans += 1;
         }

@@ -7,9 +7,10 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     Expr, Function, Ident, Query, SelectFlavor, SelectItem, SetExpr, Statement, TableFactor,
-    TableWithJoins, VisitMut, VisitorMut, WildcardAdditionalOptions, WindowSpec, WindowType,
+    TableWithJoins, VisitorMut, WildcardAdditionalOptions, WindowSpec, WindowType,
 };
 
+use super::walk;
 use crate::error::QueryError;
 use crate::sql::series::FILL_FUNCTIONS;
 use crate::sql::{lists, macros, syntax};
@@ -17,7 +18,7 @@ use crate::sql::{lists, macros, syntax};
 /// Rewrites a statement in place. Fails for an `ASOF JOIN` without a valid condition, and for a
 /// wrong call of a macro.
 pub(crate) fn translate(statement: &mut Statement) -> Result<(), QueryError> {
-    match statement.visit(&mut SyntaxRewriter) {
+    match walk::visit_mut(statement, &mut SyntaxRewriter) {
         ControlFlow::Break(error) => Err(QueryError::Plan(error.to_string())),
         ControlFlow::Continue(()) => Ok(()),
     }

@@ -33,6 +33,7 @@ use rule::MatchRule;
 use table::AsOfTable;
 
 use crate::sql::events;
+use crate::sql::walk::transform_down_with_subqueries;
 
 /// Makes DataFusion always partition an operator's input by all of its keys.
 ///
@@ -51,7 +52,7 @@ pub(crate) fn join(plan: LogicalPlan) -> Result<LogicalPlan> {
 /// Goes from the top down, since the arrival numbers of a side cannot be passed up through a join
 /// that is replaced already.
 fn replace_joins(plan: LogicalPlan, added_columns: &mut usize) -> Result<LogicalPlan> {
-    let joined = plan.transform_down_with_subqueries(|node| match node {
+    let joined = transform_down_with_subqueries(plan, |node| match node {
         LogicalPlan::Join(join) if join.filter.as_ref().is_some_and(has_mark) => {
             replace_join(join, added_columns).map(Transformed::yes)
         }

@@ -24,7 +24,7 @@ use super::exec::AsOfJoinExec;
 use super::merge::{MatchCondition, OutputColumn};
 use super::rule::ExprPair;
 use crate::source::{needs_outer_context, time_type};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 use crate::sql::workarounds::types::CANONICAL_FLOAT;
 
 #[derive(Debug)]

@@ -24,7 +24,7 @@ use datafusion::physical_planner::is_window_frame_bound_valid;
 use super::functions::FunctionKind;
 use crate::sql::length;
 use crate::sql::temporal::clock::zone_of;
-use crate::sql::walk::{TransformDyn, transform_up_with_subqueries};
+use crate::sql::walk::{WalkDyn, map_expressions, transform_up_with_subqueries};
 
 /// Puts a [`FrameCall`] in the place of each function that uses its frame. It runs after the
 /// arguments have got their types.
@@ -95,7 +95,7 @@ impl AnalyzerRule for FrameCalls {
             let LogicalPlan::Window(window) = &node else { return Ok(Transformed::no(node)) };
             let schema = window.input.schema().clone();
             let names = NamePreserver::new(&node);
-            node.map_expressions(|expr| {
+            map_expressions(node, |expr| {
                 let name = names.save(&expr);
                 number += 1;
                 let marked = expr.transform_up_dyn(|expr| self.mark(expr, &schema, number))?;

@@ -23,7 +23,7 @@ use datafusion::physical_plan::{
 use futures::stream;
 
 use super::stream::{FrameStream, FramedColumn};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// Moves the functions that use a frame from DataFusion's window operators to a [`FrameExec`].
 ///

@@ -5,12 +5,13 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, plan_err};
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction, WindowFunctionParams};
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawWindowExpr};
 use datafusion::logical_expr::{Expr, WindowFunctionDefinition, lit, when};
+
+use crate::sql::walk::WalkDyn;
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     let functions = [registry.udwf("lag")?.into(), registry.udwf("lead")?.into()];
@@ -41,7 +42,7 @@ impl ExprPlanner for ShiftDefault {
         // The arguments and the window are copied, so nested calls would grow exponentially.
         let keys = call.order_by.iter().map(|key| &key.expr);
         for operand in [value, offset].into_iter().chain(&call.partition_by).chain(keys) {
-            if operand.exists(|expr| Ok(can_nest(expr)))? {
+            if operand.exists_dyn(|expr| Ok(can_nest(expr)))? {
                 return plan_err!(
                     "{name} with a column as its default cannot contain a subquery: write coalesce({name}(value) OVER (…), default)"
                 );

@@ -28,7 +28,7 @@ use futures::{TryStreamExt, stream};
 use super::Restart;
 use super::output_size::{WindowInput, unnest_bytes, widest_value};
 use crate::sql::asof::AsOfJoinExec;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// An operator may make this much output of one batch without a reservation or smaller batches.
 const UNRESERVED_BYTES: usize = 16 << 20;

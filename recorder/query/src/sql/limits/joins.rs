@@ -19,7 +19,7 @@ use datafusion::physical_plan::joins::{
 };
 
 use super::large_values::checked;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// Makes joins yield between output batches, and check for cancellation whenever they evaluate
 /// their filter.

@@ -6,7 +6,7 @@
 use std::sync::{Arc, LazyLock};
 
 use datafusion::arrow::datatypes::{DataType, FieldRef};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Result, ScalarValue, exec_err};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
@@ -18,6 +18,7 @@ use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
 
 use super::Cancellation;
 use super::growth::total_bytes;
+use crate::sql::walk::{WalkDyn, map_expressions};
 
 const MIB: f64 = 1_048_576.0;
 
@@ -106,7 +107,7 @@ impl OptimizerRule for LargeValues {
             _ => return Ok(Transformed::no(plan)),
         };
         let names = NamePreserver::new(&plan);
-        plan.map_expressions(|expr| {
+        map_expressions(plan, |expr| {
             let name = names.save(&expr);
             Ok(add_checks(expr, repeats_constants)?.update_data(|expr| name.restore(expr)))
         })
@@ -126,6 +127,6 @@ fn add_checks(expr: Expr, repeats_constants: bool) -> Result<Transformed<Expr>> 
         Expr::Literal(value, _) => repeats_constants && value.size() > MAX_UNCHECKED_LITERAL_BYTES,
         _ => false,
     };
-    let inner = expr.map_children(|child| add_checks(child, repeats_constants))?;
+    let inner = expr.map_children_dyn(|child| add_checks(child, repeats_constants))?;
     Ok(if grows { Transformed::yes(checked().call(vec![inner.data])) } else { inner })
 }

@@ -9,10 +9,11 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     Expr, GroupByExpr, GroupByWithModifier, Query, Select, SelectItem, SetExpr, Statement,
-    TableFactor, VisitMut, VisitorMut,
+    TableFactor, VisitorMut,
 };
 
 use super::balance::balance;
+use crate::sql::walk;
 
 /// The most operators and calls above each other. A chain of ANDs or ORs is balanced first.
 const MAX_EXPRESSION_DEPTH: usize = 256;
@@ -59,7 +60,7 @@ pub(super) enum TreeTooLarge {
 
 /// Checks the limits. Each long chain of ANDs or ORs is balanced before the check descends into it.
 pub(super) fn balance_and_check(statement: &mut Statement) -> Result<(), TreeTooLarge> {
-    match statement.visit(&mut TreeMeter::default()) {
+    match walk::visit_mut(statement, &mut TreeMeter::default()) {
         ControlFlow::Break(error) => Err(error),
         ControlFlow::Continue(()) => Ok(()),
     }

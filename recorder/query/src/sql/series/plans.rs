@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, NullEquality, Result};
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{
     Aggregate, Expr, Filter, JoinType, LogicalPlan, LogicalPlanBuilder, Projection, Union, lit,
 };
+
+use crate::sql::walk::WalkDyn;
 
 pub(super) use crate::sql::workarounds::columns_of;
 
@@ -18,7 +19,7 @@ pub(super) fn column_named(name: impl Into<String>) -> Expr {
 
 /// Whether `part` is the expression itself or occurs anywhere in it.
 pub(super) fn contains(expr: &Expr, part: &Expr) -> bool {
-    expr.exists(|node| Ok(node == part)).unwrap_or_default()
+    expr.exists_dyn(|node| Ok(node == part)).unwrap_or_default()
 }
 
 /// The index of an item, which is added if it is new.

@@ -4,7 +4,7 @@
 //! before it. The bounds stay expressions, since they may contain `now()` or a subquery.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::functions::core::expr_fn::{greatest, least};
 use datafusion::functions::datetime::expr_fn::now;
@@ -17,7 +17,7 @@ use datafusion::logical_expr::{
 use crate::source::time_type;
 use crate::sql::asof::mark::is_mark;
 use crate::sql::temporal::clock::reads_local_clock;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// Inlining stops at expressions of this size: definitions that use a column several times could
 /// grow exponentially.
@@ -82,7 +82,7 @@ impl TimeRange {
         if let Some((time_below, _)) = one_level_down(time, &plan)? {
             let rewrite =
                 |input| self.without_bounds(input, without_zone(&time_below)).map(Transformed::yes);
-            plan = plan.map_children(rewrite)?.data;
+            plan = plan.map_children_dyn(rewrite)?.data;
         }
         Ok(plan)
     }
@@ -254,7 +254,7 @@ fn is_constant_date(bound: &Expr, input: &LogicalPlan) -> bool {
 
 /// Whether an expression calls a function like `now()`, which is constant only within a statement.
 fn depends_on_clock(expr: &Expr) -> Result<bool> {
-    expr.exists(|part| {
+    expr.exists_dyn(|part| {
         let Expr::ScalarFunction(call) = part else { return Ok(false) };
         Ok(call.func.signature().volatility == Volatility::Stable)
     })
@@ -275,7 +275,7 @@ pub(super) fn selects_by_time(rows: &LogicalPlan, time: &Expr) -> Result<bool> {
         !pairs_rows(condition)
             && condition.column_refs().iter().any(|column| names.contains(&&column.name))
     };
-    rows.exists(|node| {
+    rows.exists_dyn(|node| {
         let condition = match node {
             LogicalPlan::Filter(filter) => Some(&filter.predicate),
             LogicalPlan::Join(join) => join.filter.as_ref(),
@@ -341,7 +341,7 @@ pub(super) fn one_level_down<'p>(
     })?;
 
     let mut nodes = 0;
-    let is_large = below.data.exists(|_| {
+    let is_large = below.data.exists_dyn(|_| {
         nodes += 1;
         Ok(nodes > MAX_INLINED_NODES)
     })?;

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use crate::sql::scalars::array_of;
 use datafusion::arrow::array::{
     Array, ArrayRef, AsArray, Int64Array, ListArray, StructArray, new_empty_array,
 };
@@ -171,7 +172,7 @@ impl<'a> ReadingLists<'a> {
         let values = if readings.is_empty() {
             new_empty_array(value_type)
         } else {
-            ScalarValue::iter_to_array(readings.into_iter().map(|reading| reading.value))?
+            array_of(readings.into_iter().map(|reading| reading.value))?
         };
 
         let columns = vec![Arc::new(times), Arc::new(arrivals), Arc::new(links), values];

@@ -4,7 +4,7 @@
 //! Three features need more, so this pass replaces their aggregates by larger plans: totals such as
 //! `integral`, `last_before`, and gap filling.
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Result, plan_err};
 use datafusion::logical_expr::{Aggregate, LogicalPlan};
 
@@ -12,7 +12,7 @@ use super::bucket::GAPFILL;
 use super::gapfill::{self, FilledKeys};
 use super::last_before::LastBefore;
 use super::totals::{self, PlanContext};
-use crate::sql::walk::transform_up_with_subqueries;
+use crate::sql::walk::{WalkDyn, transform_up_with_subqueries};
 
 /// Rewrites the aggregates of a plan that fill gaps, or look beyond the borders of their buckets.
 pub(crate) fn expand_aggregates(
@@ -88,7 +88,7 @@ impl SeriesRewriter<'_> {
 fn calls_gapfill(node: &LogicalPlan) -> Result<bool> {
     let mut has_call = false;
     node.apply_expressions(|expr| {
-        has_call |= expr.exists(|part| Ok(gapfill::is_gapfill_call(part)))?;
+        has_call |= expr.exists_dyn(|part| Ok(gapfill::is_gapfill_call(part)))?;
         Ok(TreeNodeRecursion::Continue)
     })?;
     Ok(has_call)

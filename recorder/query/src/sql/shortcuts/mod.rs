@@ -26,7 +26,7 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion_distributed::NetworkCoalesceExec;
 
-use super::walk::TransformDyn;
+use super::walk::WalkDyn;
 
 /// An optimisation of SQL that tests can turn off.
 #[doc(hidden)]

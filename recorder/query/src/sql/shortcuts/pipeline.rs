@@ -11,7 +11,7 @@ use datafusion::arrow::buffer::BooleanBuffer;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
 use datafusion::common::Result;
 use datafusion::common::cast::as_boolean_array;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, LambdaExpr};
 use datafusion::physical_expr::utils::collect_columns;
@@ -25,7 +25,7 @@ use datafusion::physical_plan::{ExecutionPlan, Partitioning};
 
 use crate::source::ColumnRole;
 use crate::sql::ScanExec;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 pub(super) type Expr = Arc<dyn PhysicalExpr>;
 
@@ -171,7 +171,7 @@ impl<'p> Pipeline<'p> {
     /// or copied.
     pub fn resolve(&self, expr: &Expr) -> Option<Expr> {
         // The variables of a lambda are numbered after the columns of its input.
-        if expr.exists(|node| Ok(node.is_volatile_node() || node.is::<LambdaExpr>())).ok()? {
+        if expr.exists_dyn(|node| Ok(node.is_volatile_node() || node.is::<LambdaExpr>())).ok()? {
             return None;
         }
         let inlined = expr.clone().transform_up_dyn(|node| {
@@ -219,7 +219,7 @@ impl<'p> Pipeline<'p> {
 
 fn is_small(expr: &Expr) -> bool {
     let mut nodes = 0;
-    let _ = expr.apply(|_| {
+    let _ = expr.apply_dyn(|_| {
         nodes += 1;
         Ok(TreeNodeRecursion::Continue)
     });

@@ -23,7 +23,7 @@ use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use memchr::memmem::Finder;
 
 use super::pipeline::Expr;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 const WILDCARDS: [char; 2] = ['%', '_'];
 

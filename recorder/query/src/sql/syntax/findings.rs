@@ -7,7 +7,7 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 
 use super::{marks, subquery_order};
-use crate::sql::walk::transform_up_with_subqueries;
+use crate::sql::walk::{apply_with_subqueries, transform_up_with_subqueries};
 
 #[derive(Default)]
 pub(crate) struct SyntaxFindings {
@@ -36,7 +36,7 @@ impl SyntaxFindings {
 
 /// Fails unless some node of the plan has a column of this name.
 fn require_replaced(plan: &LogicalPlan, column: &str) -> Result<()> {
-    let search = plan.apply_with_subqueries(|node| {
+    let search = apply_with_subqueries(plan, |node| {
         let is_found = node.schema().has_column_with_unqualified_name(column);
         Ok(if is_found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;

@@ -39,11 +39,12 @@ use datafusion::execution::SessionState;
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    Expr, Query, Select, SetExpr, TableFactor, ValueWithSpan, VisitMut, VisitorMut,
+    Expr, Query, Select, SetExpr, TableFactor, ValueWithSpan, VisitorMut,
 };
 
 use crate::error::QueryError;
 use crate::sql::names;
+use crate::sql::walk;
 use findings::SyntaxFindings;
 pub(super) use refusal::external;
 use refusal::{Checked, refuse_if};
@@ -80,7 +81,7 @@ pub(crate) fn prepare(statement: &mut Statement, state: &SessionState) -> Checke
         nodes: 0,
     };
     if let Some(statement) = names::syntax_tree(statement)
-        && let ControlFlow::Break(error) = statement.visit(&mut checker)
+        && let ControlFlow::Break(error) = walk::visit_mut(statement, &mut checker)
     {
         return Err(*error);
     }

@@ -4,7 +4,6 @@
 //! honour, such as a seed or a number of rows, are refused.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::functions::math::expr_fn::random;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
@@ -17,6 +16,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::nodes::literal;
 use super::refusal::{Checked, external, refuse, refuse_if};
+use crate::sql::walk::WalkDyn;
 
 pub(super) const SAMPLE_TABLES_REMEDY: &str = "sample the tables that it reads";
 const USAGE: &str = "write TABLESAMPLE BERNOULLI (10) for about 10 % of the rows";
@@ -37,7 +37,7 @@ impl RelationPlanner for SamplePlanner {
         let table = context.plan(relation)?;
         // The optimiser would move the filter below a grouping or a join, where it samples other
         // rows.
-        let combines_rows = table.exists(|node| Ok(!passes_rows(node)))?;
+        let combines_rows = table.exists_dyn(|node| Ok(!passes_rows(node)))?;
         refuse_if(combines_rows, "TABLESAMPLE of a query that combines rows", SAMPLE_TABLES_REMEDY)
             .map_err(external)?;
         let sampled = LogicalPlanBuilder::from(table).filter(random().lt(lit(share)))?.build()?;

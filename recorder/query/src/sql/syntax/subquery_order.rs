@@ -8,8 +8,10 @@
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, Sort};
+
+use crate::sql::walk::WalkDyn;
 
 /// Removes the sorts below a node that puts its input in another order.
 pub(super) fn drop_unseen(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
@@ -21,7 +23,7 @@ pub(super) fn drop_unseen(node: LogicalPlan) -> Result<Transformed<LogicalPlan>>
         LogicalPlan::Window(window) => !window.window_expr.iter().all(takes_rows_as_they_come),
         _ => false,
     };
-    if reorders { node.map_children(without_sort) } else { Ok(Transformed::no(node)) }
+    if reorders { node.map_children_dyn(without_sort) } else { Ok(Transformed::no(node)) }
 }
 
 /// Whether a window call sees the order of its input, as `row_number() OVER ()` does.
@@ -46,7 +48,7 @@ fn without_sort(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         | LogicalPlan::SubqueryAlias(_)
         | LogicalPlan::Subquery(_)
         | LogicalPlan::Union(_)
-        | LogicalPlan::Unnest(_) => node.map_children(without_sort),
+        | LogicalPlan::Unnest(_) => node.map_children_dyn(without_sort),
         other => Ok(Transformed::no(other)),
     }
 }

@@ -5,16 +5,17 @@
 //! statement is planned again without them.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{NullEquality, Result};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
 use super::bundle::{has_bundle, is_bundle, unbundled_schema};
 use crate::sql::limits::MAX_COMPUTED_COLUMNS;
+use crate::sql::walk::{WalkDyn, apply_with_subqueries};
 
 /// Whether each operator only passes bundles on, or compares whole rows.
 pub(crate) fn keeps_meaning(plan: &LogicalPlan) -> bool {
-    let search = plan.apply_with_subqueries(|node| {
+    let search = apply_with_subqueries(plan, |node| {
         let is_safe = !compares_bundle_of_subquery(node)? && accepts_bundles(node)?;
         Ok(if is_safe { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
     });
@@ -24,7 +25,7 @@ pub(crate) fn keeps_meaning(plan: &LogicalPlan) -> bool {
 /// Tells why planning is slow, if a plan has very many columns outside of bundles.
 pub(crate) fn note_on_width(plan: &LogicalPlan) -> Option<String> {
     let mut widest = 0;
-    let search = plan.apply_with_subqueries(|node| {
+    let search = apply_with_subqueries(plan, |node| {
         if matches!(node, LogicalPlan::Projection(_) | LogicalPlan::Aggregate(_)) {
             widest = widest.max(node.schema().fields().len());
         }
@@ -110,7 +111,7 @@ fn bundle_types(plan: &LogicalPlan) -> impl Iterator<Item = (usize, &DataType)> 
 /// would pass for one with a single column.
 fn compares_bundle_of_subquery(node: &LogicalPlan) -> Result<bool> {
     for expr in node.expressions() {
-        let is_found = expr.exists(|part| {
+        let is_found = expr.exists_dyn(|part| {
             let subquery = match part {
                 Expr::ScalarSubquery(subquery) => subquery,
                 Expr::InSubquery(membership) => &membership.subquery,

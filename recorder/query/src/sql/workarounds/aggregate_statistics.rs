@@ -7,7 +7,7 @@
 //! - It answers an aggregate that has a `FILTER` with the result of the next one below it.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_expr::expressions::CastExpr;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
@@ -16,7 +16,7 @@ use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 
 use super::physical_rule::{PhysicalRule, Plan};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// A value from statistics is never NULL, so the schema changes.
 pub(super) const RULE: PhysicalRule =
@@ -25,7 +25,7 @@ pub(super) const RULE: PhysicalRule =
 fn answer_from_statistics(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
     let optimized = plan.transform_down_dyn(|node| {
         if !node.is::<AggregateExec>()
-            || node.exists(|below| Ok(has_unreliable_statistics(below)))?
+            || node.exists_dyn(|below| Ok(has_unreliable_statistics(below)))?
         {
             return Ok(Transformed::no(node));
         }

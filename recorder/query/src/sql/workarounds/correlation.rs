@@ -7,13 +7,15 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result, plan_err};
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::functions::expr_fn::{nullif, sqrt};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawAggregateExpr};
 use datafusion::logical_expr::{AggregateUDF, Expr, lit, when};
+
+use crate::sql::walk::WalkDyn;
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_expr_planner(Arc::new(CorrelationPlanner {
@@ -36,7 +38,7 @@ struct CorrelationPlanner {
 impl CorrelationPlanner {
     /// Whether an expression has an expanded call, also in a subquery.
     fn contains_expanded_call(&self, expr: &Expr) -> Result<bool> {
-        expr.exists(|expr| {
+        expr.exists_dyn(|expr| {
             let subquery = match expr {
                 Expr::AggregateFunction(call) => return Ok(call.func == self.products),
                 Expr::ScalarSubquery(subquery) => subquery,
@@ -47,7 +49,7 @@ impl CorrelationPlanner {
             };
 
             let mut is_found = false;
-            subquery.subquery.apply(|node| {
+            subquery.subquery.apply_dyn(|node| {
                 for expr in node.expressions() {
                     is_found = is_found || self.contains_expanded_call(&expr)?;
                 }

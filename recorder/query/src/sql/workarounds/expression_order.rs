@@ -5,7 +5,7 @@
 //! function about which it knows nothing.
 
 use datafusion::arrow::datatypes::{DataType, FieldRef};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result, ScalarValue, internal_err};
 use datafusion::datasource::source_as_provider;
 use datafusion::functions_table::generate_series::GenerateSeriesTable;
@@ -15,7 +15,7 @@ use datafusion::logical_expr::{
     ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::{WalkDyn, map_expressions};
 
 /// Wraps such expressions of a node in `unordered(…)`, if its input may have an order at all.
 pub(super) fn hide_false_orders(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
@@ -27,12 +27,12 @@ pub(super) fn hide_false_orders(node: LogicalPlan) -> Result<Transformed<Logical
         _ => return Ok(Transformed::no(node)),
     };
     // IMPORTANT: other recorders do not know the function. They get only plans without an order.
-    if !input.exists(|below| Ok(creates_order(below)))? {
+    if !input.exists_dyn(|below| Ok(creates_order(below)))? {
         return Ok(Transformed::no(node));
     }
 
     let names = NamePreserver::new(&node);
-    node.map_expressions(|expr| {
+    map_expressions(node, |expr| {
         // A column has nothing to hide. A grouping set cannot have the alias that would keep its
         // name, and DataFusion does not use the order of its input.
         if matches!(expr, Expr::GroupingSet(_) | Expr::Column(_)) {

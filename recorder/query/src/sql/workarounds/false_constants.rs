@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{JoinType, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_plan::ExecutionPlanProperties;
@@ -21,7 +21,7 @@ use datafusion::physical_plan::union::UnionExec;
 
 use super::declared::forget_facts;
 use super::physical_rule::{PhysicalRule, Plan};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 pub(super) const RULE: PhysicalRule = PhysicalRule::new("ForgetFalseConstants", forget_constants);
 
@@ -32,7 +32,7 @@ fn forget_constants(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
 fn correct_node(node: Plan) -> Result<Transformed<Plan>> {
     if groups_by_sets(&node) {
         // Neither the aggregate itself nor the operators above it may rely on such facts.
-        let aggregate = node.map_children(|input| Ok(Transformed::yes(forget_facts(input))))?;
+        let aggregate = node.map_children_dyn(|input| Ok(Transformed::yes(forget_facts(input))))?;
         return Ok(aggregate.update_data(forget_facts));
     }
     if node.is::<UnionExec>() && !node.equivalence_properties().constants().is_empty() {

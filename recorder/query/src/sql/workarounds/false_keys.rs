@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{DFSchema, DFSchemaRef, FunctionalDependencies, Result};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::planner::{
@@ -27,7 +27,7 @@ use super::guarded_rule::GuardDecision;
 use super::inspect::{columns_of, has_node};
 use super::subqueries::outer_row_keys;
 use crate::sql::names;
-use crate::sql::walk;
+use crate::sql::walk::{self, WalkDyn};
 
 /// Plans a statement as if its subqueries had no unique keys. Falls back on the usual planning if
 /// that fails.
@@ -158,7 +158,7 @@ fn with_unique_keys(mut plan: LogicalPlan, keys: &FunctionalDependencies) -> Res
     }
     let Some(schema) = own_schema(&mut plan) else {
         return plan
-            .map_children(|input| with_unique_keys(input, keys).map(Transformed::yes))
+            .map_children_dyn(|input| with_unique_keys(input, keys).map(Transformed::yes))
             .data();
     };
     *schema = Arc::new(DFSchema::clone(schema).with_functional_dependencies(keys.clone())?);

@@ -5,11 +5,13 @@
 //! it concludes that the column has one value, and removes all sorts by it. It gives up on a
 //! predicate that has `IS TRUE`, which in a filter changes nothing else.
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use datafusion::physical_expr::intervals::utils::{is_datatype_supported, is_operator_supported};
+
+use crate::sql::walk::WalkDyn;
 
 /// Appends `IS TRUE` to a filter's conditions on computed values. Each is hidden by itself, since
 /// the physical optimiser may move it to another filter.
@@ -41,7 +43,7 @@ fn is_plain_comparison(condition: &Expr) -> bool {
 
 /// Whether DataFusion would derive bounds from a condition.
 fn is_analysed(condition: &Expr, schema: &DFSchema) -> Result<bool> {
-    let has_unknown_part = condition.exists(|part| {
+    let has_unknown_part = condition.exists_dyn(|part| {
         let is_known = match part {
             Expr::Column(_) | Expr::Literal(..) => is_datatype_supported(&part.get_type(schema)?),
             Expr::BinaryExpr(binary) => is_operator_supported(&binary.op),

@@ -5,14 +5,14 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::functions_aggregate::grouping::Grouping;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
 
 use super::inspect::columns_of;
-use crate::sql::walk::transform_up_with_subqueries;
+use crate::sql::walk::{WalkDyn, transform_up_with_subqueries};
 
 /// This must come before any other rewrite of the plan's expressions.
 pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -85,7 +85,7 @@ fn is_grouping(call: &Expr) -> bool {
 
 /// Replaces the computed keys among the direct operands of an expression.
 fn with_key_columns(expr: Expr, computed: &[Expr]) -> Result<Expr> {
-    let replaced = expr.map_children(|operand| {
+    let replaced = expr.map_children_dyn(|operand| {
         Ok(match computed.iter().position(|key| *key == operand) {
             Some(index) => Transformed::yes(Expr::Column(Column::new_unqualified(key_name(index)))),
             None => Transformed::no(operand),

@@ -4,13 +4,14 @@
 //! `FILTER`. So `WHERE n <> 0 AND total / n > 1` fails with a division by zero. It computes the
 //! result of a `CASE` only where that is needed.
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, lit, when};
 
 use super::inspect::input_schema;
 use crate::sql::hidden::{has_expression, rewrite_expressions};
+use crate::sql::walk::WalkDyn;
 
 /// Rewrites a filter as `CASE WHEN other conditions THEN dividing conditions ELSE false END`.
 ///
@@ -65,7 +66,7 @@ fn is_filtered_call(expr: &Expr) -> bool {
 /// Whether an expression divides by a value from the rows. Floats do not count, since dividing them
 /// by zero is no error.
 fn may_divide_by_zero(expr: &Expr, schema: &DFSchema) -> bool {
-    let search = expr.exists(|part| {
+    let search = expr.exists_dyn(|part| {
         let Expr::BinaryExpr(binary) = part else { return Ok(false) };
         let divides = matches!(binary.op, Operator::Divide | Operator::Modulo);
         Ok(divides && binary.right.any_column_refs() && !part.get_type(schema)?.is_floating())

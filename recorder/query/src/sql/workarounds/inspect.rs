@@ -8,6 +8,8 @@ use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDFImpl};
 
+use crate::sql::walk::apply_with_subqueries;
+
 /// The columns that the expressions of a node can read.
 pub(super) fn input_schema(node: &LogicalPlan) -> DFSchemaRef {
     match node.inputs()[..] {
@@ -23,7 +25,7 @@ pub(crate) fn columns_of(plan: &LogicalPlan) -> Vec<Expr> {
 
 /// Whether any node of a plan or of its subqueries passes a test.
 pub(super) fn has_node(plan: &LogicalPlan, test: impl Fn(&LogicalPlan) -> bool) -> Result<bool> {
-    let search = plan.apply_with_subqueries(|node| {
+    let search = apply_with_subqueries(plan, |node| {
         Ok(if test(node) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
     Ok(search == TreeNodeRecursion::Stop)

@@ -7,14 +7,14 @@
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_plan::ExecutionPlanProperties;
 use datafusion::physical_plan::joins::HashJoinExec;
 
 use super::declared::forget_facts;
 use super::physical_rule::{PhysicalRule, Plan, requires_order};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 pub(super) const RULE: PhysicalRule = PhysicalRule::new("OneSortedSide", forget_one_order);
 
@@ -35,5 +35,5 @@ fn forget_one_order(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
 
 /// An operator that only requires an order counts too, since its sort is added by a later rule.
 fn may_be_sorted(plan: &Plan) -> Result<bool> {
-    plan.exists(|node| Ok(requires_order(node) || node.output_ordering().is_some()))
+    plan.exists_dyn(|node| Ok(requires_order(node) || node.output_ordering().is_some()))
 }

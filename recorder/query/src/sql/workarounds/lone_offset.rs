@@ -5,8 +5,10 @@
 //! sort.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::logical_expr::{LogicalPlan, lit};
+
+use crate::sql::walk::{WalkDyn, transform_down_with_subqueries};
 
 /// More rows than any result has, but few enough that an offset can be added without overflow.
 const ALL_ROWS: i64 = i64::MAX / 4;
@@ -18,17 +20,17 @@ pub(crate) fn limit_inner_offsets(plan: LogicalPlan) -> Result<LogicalPlan> {
 fn limit_all_but_outermost(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Explain(_) | LogicalPlan::Analyze(_) => {
-            plan.map_children(limit_all_but_outermost)
+            plan.map_children_dyn(limit_all_but_outermost)
         }
         // Nothing follows the outermost offset. It stays as it is, since a sort below a limit
         // cannot spill.
-        LogicalPlan::Limit(_) => plan.map_children(limit_all_offsets),
+        LogicalPlan::Limit(_) => plan.map_children_dyn(limit_all_offsets),
         _ => limit_all_offsets(plan),
     }
 }
 
 fn limit_all_offsets(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    plan.transform_down_with_subqueries(|node| Ok(with_limit(node)))
+    transform_down_with_subqueries(plan, |node| Ok(with_limit(node)))
 }
 
 fn with_limit(node: LogicalPlan) -> Transformed<LogicalPlan> {

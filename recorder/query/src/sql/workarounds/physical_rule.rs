@@ -4,10 +4,12 @@
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
+
+use crate::sql::walk::WalkDyn;
 
 pub(super) type Plan = Arc<dyn ExecutionPlan>;
 
@@ -47,7 +49,7 @@ impl PhysicalOptimizerRule for PhysicalRule {
 
 pub(super) fn count_nodes(plan: &Plan, test: fn(&Plan) -> bool) -> Result<usize> {
     let mut count = 0;
-    plan.apply(|node| {
+    plan.apply_dyn(|node| {
         count += usize::from(test(node));
         Ok(TreeNodeRecursion::Continue)
     })?;

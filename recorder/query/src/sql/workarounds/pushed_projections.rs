@@ -5,7 +5,7 @@
 //! anti joins that return their right side. It also overlooks that a filter may have taken in a
 //! projection.
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{JoinType, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
@@ -14,16 +14,17 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec};
 
 use super::physical_rule::{PhysicalRule, Plan};
+use crate::sql::walk::WalkDyn;
 
 /// Applies DataFusion's rule to the parts of a plan that have no such operator.
 pub(super) const RULE: PhysicalRule =
     PhysicalRule::new("GuardedProjectionPushdown", push_projections);
 
 fn push_projections(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
-    if !plan.exists(|node| Ok(is_misread(node)))? {
+    if !plan.exists_dyn(|node| Ok(is_misread(node)))? {
         return ProjectionPushdown::new().optimize(plan, config);
     }
-    plan.map_children(|input| push_projections(input, config).map(Transformed::yes)).data()
+    plan.map_children_dyn(|input| push_projections(input, config).map(Transformed::yes)).data()
 }
 
 fn is_misread(node: &Plan) -> bool {

@@ -17,7 +17,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use crate::sql::macros::name_among;
 use crate::sql::syntax::nodes::{folded, literal};
-use crate::sql::walk::{self, transform_up_with_subqueries};
+use crate::sql::walk::{self, map_expressions, transform_up_with_subqueries};
 
 // The parameters, or marks, are named by one of these prefixes and the column's alias or index. No
 // statement can contain them, since the name of a parameter has no space.
@@ -34,7 +34,7 @@ pub(crate) fn resolve_result_columns(plan: LogicalPlan) -> Result<LogicalPlan> {
     let resolved = transform_up_with_subqueries(plan, |node| match node {
         LogicalPlan::Sort(ref sort) => {
             let result = Arc::clone(sort.input.schema());
-            node.map_expressions(|key| match marked_column(&key, &result) {
+            map_expressions(node, |key| match marked_column(&key, &result) {
                 Some(column) => Ok(Transformed::yes(Expr::Column(column))),
                 None => Ok(Transformed::no(key)),
             })

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, Result};
 use datafusion::functions_aggregate::approx_distinct::ApproxDistinct;
 use datafusion::functions_nested::cardinality::Cardinality;
@@ -23,7 +23,7 @@ use super::types::project_as;
 use super::union_types::with_current_schema;
 use crate::sql::hidden::{has_expression, rewrite_expressions};
 use crate::sql::lists;
-use crate::sql::walk::transform_up_with_subqueries;
+use crate::sql::walk::{WalkDyn, transform_up_with_subqueries};
 
 pub(crate) fn compute_with_signed_ranks(plan: LogicalPlan) -> Result<LogicalPlan> {
     let has_counts = |node: &LogicalPlan| {
@@ -69,7 +69,7 @@ fn with_signed_operands(expr: Expr, inputs: &[LogicalPlan]) -> Result<Transforme
     if !computes {
         return Ok(Transformed::no(expr));
     }
-    expr.map_children(|operand| Ok(as_signed(operand, inputs)))
+    expr.map_children_dyn(|operand| Ok(as_signed(operand, inputs)))
 }
 
 fn as_signed(operand: Expr, inputs: &[LogicalPlan]) -> Transformed<Expr> {

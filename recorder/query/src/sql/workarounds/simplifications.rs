@@ -9,11 +9,12 @@
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, cast};
 
 use super::inspect::input_schema;
 use crate::sql::hidden::{has_expression, rewrite_expressions};
+use crate::sql::walk::WalkDyn;
 
 pub(super) fn hide_conditions(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     if !has_expression(&node, is_at_risk)? {
@@ -84,7 +85,7 @@ fn may_be_null(item: &Expr) -> bool {
 
 /// Whether a result divides, or casts a value from the rows.
 fn may_fail(result: &Expr) -> bool {
-    let search = result.exists(|part| {
+    let search = result.exists_dyn(|part| {
         Ok(match part {
             Expr::BinaryExpr(binary) => matches!(binary.op, Operator::Divide | Operator::Modulo),
             Expr::Cast(cast) => cast.expr.any_column_refs(),

@@ -12,7 +12,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 
 use super::declared::forget_facts;
 use super::physical_rule::{PhysicalRule, Plan, count_nodes, requires_order};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 pub(super) const RULE: PhysicalRule = PhysicalRule::new("ForgetUniqueGroups", forget_unique_keys);
 

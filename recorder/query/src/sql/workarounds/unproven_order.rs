@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::config::ConfigOptions;
 use datafusion::physical_expr::{LexOrdering, OrderingRequirements};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
@@ -16,7 +16,7 @@ use datafusion::physical_plan::ExecutionPlanProperties;
 use datafusion::physical_plan::sorts::sort::SortExec;
 
 use super::physical_rule::{PhysicalRule, Plan};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// This takes the place of DataFusion's last check, `SanityCheckPlan`.
 pub(super) const RULE: PhysicalRule = PhysicalRule::new("RepairAndCheck", repair_and_check);
@@ -28,7 +28,7 @@ fn repair_and_check(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
     };
     // An operator that now reads from a sort of its own needs no proof of that order.
     let repaired = plan.transform_up_dyn(sort_inputs)?;
-    if !repaired.transformed || repaired.data.exists(|node| Ok(lacks_distribution(node)))? {
+    if !repaired.transformed || repaired.data.exists_dyn(|node| Ok(lacks_distribution(node)))? {
         return Err(error);
     }
     Ok(repaired.data)
@@ -46,7 +46,7 @@ fn lacks_distribution(node: &Plan) -> bool {
 
 fn sort_inputs(node: Plan) -> Result<Transformed<Plan>> {
     let mut requirements = node.required_input_ordering().into_iter();
-    node.map_children(|input| sort_unless_proven(input, requirements.next().flatten()))
+    node.map_children_dyn(|input| sort_unless_proven(input, requirements.next().flatten()))
 }
 
 fn sort_unless_proven(

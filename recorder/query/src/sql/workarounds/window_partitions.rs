@@ -21,7 +21,7 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, InputOrd
 
 use super::declared::declare;
 use super::physical_rule::{PhysicalRule, Plan};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// This rule must follow all rules that build window operators.
 pub(crate) const SORTED_PARTITIONS: PhysicalRule =

@@ -15,6 +15,7 @@ use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 
 use super::evaluator::{ArgumentChunk, FrameFunction, entering};
 use crate::sql::limits::Cancellation;
+use crate::sql::scalars::array_of;
 
 pub(super) struct Accumulated {
     aggregate: AggregateFunctionExpr,
@@ -129,7 +130,7 @@ impl FrameFunction for Accumulated {
             results.push(self.result_of(&equal_frames[0])?);
         }
 
-        let results = ScalarValue::iter_to_array(results)?;
+        let results = array_of(results)?;
         if results.len() == frames.len() {
             return Ok(results);
         }

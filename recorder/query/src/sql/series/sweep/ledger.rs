@@ -24,6 +24,7 @@ use tidewire_influxql::calendar::Buckets;
 
 use crate::output::rfc3339;
 use crate::source::time_type;
+use crate::sql::scalars::array_of;
 use crate::sql::series::arguments::passed;
 use crate::sql::series::bucket::MAX_EMPTY_BUCKETS;
 
@@ -280,7 +281,7 @@ impl Ledger {
         let mut columns: Vec<ArrayRef> = vec![Arc::new(times.with_data_type(time_type()))];
         for index in 0..first.context.len() {
             let values = spans.iter().map(|span| span.context[index].clone());
-            columns.push(ScalarValue::iter_to_array(values)?);
+            columns.push(array_of(values)?);
         }
         for total in 0..self.total_count {
             let by_span = sums.iter().copied().skip(total).step_by(self.total_count);

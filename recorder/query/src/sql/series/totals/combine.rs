@@ -5,7 +5,7 @@
 //! sweep cuts each series' time. Rates are computed for each series and then summed. All other
 //! functions read the rows as usual. The plan for each is a *branch*, with one row for each group.
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::functions::core::expr_fn::coalesce;
 use datafusion::functions_aggregate::expr_fn::{avg, count, sum};
@@ -24,7 +24,7 @@ use crate::sql::series::plans::{
     aggregate, column_named, columns_of, intern, join_groups, project,
 };
 use crate::sql::series::sweep::total_names;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// A plan that replaces an aggregate, or `None` if none of its functions needs one. With
 /// `fills_gaps`, the count of a group without rows is NULL, as in any empty bucket.
@@ -194,7 +194,7 @@ impl<'a> BranchPlanner<'a> {
         let is_outer_join = |node: &LogicalPlan| {
             Ok(matches!(node, LogicalPlan::Join(join) if join.join_type.is_outer()))
         };
-        if results.is_empty() && self.original.input.exists(is_outer_join)? {
+        if results.is_empty() && self.original.input.exists_dyn(is_outer_join)? {
             // A group without a partner has no span, and still belongs in the result.
             // This count only brings it there: its index is that of no function.
             let expr = add_function(&mut functions, count(lit(1)));

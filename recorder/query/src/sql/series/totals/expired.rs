@@ -26,7 +26,7 @@ use crate::sql::SourceProvider;
 use crate::sql::series::plans::{columns_of, filter, intern, project, union};
 use crate::sql::series::sweep::ReadingLayout;
 use crate::sql::series::trace::{ReplayPurpose, replay, stored_trace};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// The condition that a time is in some ranges.
 pub(super) fn is_within(time: &Expr, ranges: &Ranges) -> Expr {

@@ -11,7 +11,7 @@
 use std::collections::HashSet;
 
 use datafusion::arrow::datatypes::{DataType, Field};
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Column, ExprSchema, Result, TableReference};
 use datafusion::functions::string::expr_fn::concat;
 use datafusion::logical_expr::utils::split_conjunction;
@@ -23,6 +23,7 @@ use crate::source::{ColumnRole, TableSource, needs_outer_context};
 use crate::sql::asof::mark::is_mark;
 use crate::sql::hidden::HiddenColumns;
 use crate::sql::series::plans::{columns_of, contains, intern};
+use crate::sql::walk::WalkDyn;
 
 pub(super) struct SeriesIdentity {
     /// What tells series apart.
@@ -65,7 +66,7 @@ impl SeriesIdentity {
         // a series.
         let mut series = derived_series(statement)?;
         for expr in statement.span_exprs_mut() {
-            expr.apply(|part| {
+            expr.apply_dyn(|part| {
                 if *part == time || !part.any_column_refs() {
                     return Ok(TreeNodeRecursion::Jump);
                 }
@@ -225,7 +226,7 @@ pub(super) fn with_series(rows: &LogicalPlan, time: &Expr) -> Result<(LogicalPla
 /// subquery selects.
 fn selected_tags(rows: &LogicalPlan) -> Result<Vec<Expr>> {
     let mut names = HashSet::new();
-    rows.apply(|node| {
+    rows.apply_dyn(|node| {
         let tags = tags_of(node).unwrap_or_default();
         names.extend(tags.iter().filter_map(Expr::try_as_col).map(|tag| tag.name.clone()));
         Ok(TreeNodeRecursion::Continue)

@@ -7,7 +7,7 @@
 
 use std::iter::once;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::common::{DFSchema, NullEquality, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
@@ -18,7 +18,7 @@ use super::call::{Timeline, TotalCall};
 use crate::sql::asof::mark::is_mark;
 use crate::sql::series::plans::{column_named, columns_of, project};
 use crate::sql::series::range::without_zone;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// The budget for inlining: definitions that use a column several times could grow exponentially.
 const MAX_ADDED_NODES: usize = 100_000;
@@ -279,7 +279,7 @@ fn substitute(
         }
 
         let definition = definitions[index].clone().unalias();
-        definition.apply(|_| {
+        definition.apply_dyn(|_| {
             *budget = budget.saturating_sub(1);
             Ok(TreeNodeRecursion::Continue)
         })?;
@@ -289,7 +289,7 @@ fn substitute(
 }
 
 fn has_correlated_subquery(expr: &Expr) -> bool {
-    let found = expr.exists(|part| {
+    let found = expr.exists_dyn(|part| {
         let subquery = match part {
             Expr::ScalarSubquery(subquery) => subquery,
             Expr::InSubquery(membership) => &membership.subquery,

@@ -21,7 +21,7 @@ use crate::sql::series::measure::Course;
 use crate::sql::series::plans::{column_named, contains, intern};
 use crate::sql::series::sweep::{SPAN_TIME, SweptTotal, context_name, series_name, signal_name};
 use crate::sql::series::trace::ReplayPurpose;
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// What is computed from each row, and then held.
 #[derive(PartialEq)]

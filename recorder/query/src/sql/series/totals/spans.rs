@@ -15,7 +15,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::Field;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::utils::disjunction;
@@ -39,6 +39,7 @@ use crate::sql::series::range::{TimeRange, null_time, selects_by_time};
 use crate::sql::series::reading::Link;
 use crate::sql::series::sweep::{self, Sweep, SweptTotal, total_names};
 use crate::sql::series::{notes, quality};
+use crate::sql::walk::WalkDyn;
 use crate::sql::{SourceProvider, events};
 
 /// The spans that count. Afterwards the statement's keys and the conditions of its calls refer to
@@ -203,7 +204,7 @@ impl<'a> SweepSource<'a> {
 
     /// Warns of each table with expired rows in the range, for a sweep that reads no rollups.
     fn warn_of_expired_rows(&self) -> Result<()> {
-        self.rows.apply(|node| {
+        self.rows.apply_dyn(|node| {
             // Aggregates read rollups themselves.
             if matches!(node, LogicalPlan::Aggregate(_)) {
                 return Ok(TreeNodeRecursion::Jump);

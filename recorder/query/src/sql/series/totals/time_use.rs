@@ -5,7 +5,7 @@
 //! change only on an hourly grid.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::{Expr, ExprSchemable, cast};
 
@@ -16,6 +16,7 @@ use crate::sql::series::keys::Bucketing;
 use crate::sql::series::plans::intern;
 use crate::sql::series::range::null_time;
 use crate::sql::series::sweep::Grid;
+use crate::sql::walk::WalkDyn;
 
 const MINUTE: i64 = 60 * SECOND;
 const HOUR: i64 = 60 * MINUTE;
@@ -32,7 +33,7 @@ pub(super) struct TimeUse {
 impl TimeUse {
     /// Adds a grid for each use of `time` in an expression.
     pub fn add(&mut self, expr: &Expr, time: &Expr, schema: &DFSchema) -> Result<()> {
-        expr.apply(|part| {
+        expr.apply_dyn(|part| {
             if let Some(bucketing) = Bucketing::parse(part).or_else(|| calendar_part(part))
                 && bucketing.divides(time)
             {

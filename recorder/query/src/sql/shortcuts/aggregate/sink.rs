@@ -30,6 +30,7 @@ use super::groups::GroupNumbers;
 use super::plan::{Aggregation, TIME_COLUMN};
 use super::{buckets, run_states};
 use crate::source::{BatchSink, BlockSummary, Partition, SeriesRun, WantedEnds, time_type};
+use crate::sql::scalars::array_of;
 use crate::sql::series::rows_with_value;
 use crate::sql::shortcuts::ends::{EndSearch, EndSink, SeriesCounts, SeriesEnd};
 use crate::sql::shortcuts::pipeline::{evaluate_all, new_batch, passing_rows};
@@ -345,9 +346,8 @@ impl<'p> AggregateSink<'p> {
         {
             let fields = next_field..next_field + function.call.state_fields()?.len();
             next_field = fields.end;
-            let states = fields.map(|field| {
-                ScalarValue::iter_to_array(blocks.iter().map(|block| block.states[field].clone()))
-            });
+            let states = fields
+                .map(|field| array_of(blocks.iter().map(|block| block.states[field].clone())));
             accumulator.merge(&states.collect::<Result<Vec<_>>>()?, &groups, group_count)?;
         }
         self.limit_memory()

@@ -14,10 +14,9 @@ use std::ops::ControlFlow;
 
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::SessionState;
-use datafusion::sql::sqlparser::ast::{
-    OrderBy, Query, SetExpr, Statement, VisitMut, VisitorMut, With,
-};
+use datafusion::sql::sqlparser::ast::{OrderBy, Query, SetExpr, Statement, VisitorMut, With};
 
+use crate::sql::walk;
 use columns::RelationColumns;
 
 /// Corrects all queries of a statement. `hidden` names the columns that the tables have only
@@ -28,7 +27,7 @@ pub(crate) fn merge_join_keys(
     hidden: &HashSet<String>,
 ) -> Result<()> {
     let relations = RelationColumns { state, hidden, scopes: Vec::new() };
-    match statement.visit(&mut KeyMerger { relations }) {
+    match walk::visit_mut(statement, &mut KeyMerger { relations }) {
         ControlFlow::Break(error) => Err(error),
         ControlFlow::Continue(()) => Ok(()),
     }
@@ -60,7 +59,7 @@ impl VisitorMut for KeyMerger<'_> {
             {
                 cte_tables.push(columns::without_recursion(&table));
             }
-            VisitMut::visit(&mut table, self)?;
+            walk::visit_mut(&mut table, self)?;
             if let Some(with) = &mut self.relations.scopes[depth] {
                 if with.recursive {
                     with.cte_tables.pop();

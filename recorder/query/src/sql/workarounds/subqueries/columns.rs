@@ -11,7 +11,7 @@ use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, lit};
 
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 use crate::sql::workarounds::inspect::columns_of;
 
 /// Makes up names that no other column of the plan has.

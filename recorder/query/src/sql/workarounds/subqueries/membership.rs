@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Column, Result, ScalarValue, TableReference, plan_err};
 use datafusion::functions_aggregate::count::count;
 use datafusion::logical_expr::expr::SetQuantifier;
@@ -25,6 +25,7 @@ use super::answers::{self, AnyComparison};
 use super::columns::{ColumnNamer, bind, named_as, project, seen_from_inside};
 use super::dependent::DependentRows;
 use super::selection::SimpleSelect;
+use crate::sql::walk::{WalkDyn, apply_with_subqueries};
 use crate::sql::workarounds::inspect::columns_of;
 
 /// The search for NULL copies a subquery, so nested ones grow exponentially.
@@ -74,7 +75,7 @@ impl MembershipTest {
 
     pub fn has_subquery_in_operand(&self) -> Result<bool> {
         let Some(AnyComparison { operand, .. }) = &self.comparison else { return Ok(false) };
-        operand.exists(|part| Ok(super::needs_join(part)))
+        operand.exists_dyn(|part| Ok(super::needs_join(part)))
     }
 
     /// Adds what the answer needs to `input`, and returns it: true, false or NULL.
@@ -267,7 +268,7 @@ fn is_not_empty(rows: LogicalPlan) -> Result<Expr> {
 
 fn check_size(plan: &LogicalPlan) -> Result<()> {
     let mut operators = 0;
-    plan.apply_with_subqueries(|_| {
+    apply_with_subqueries(plan, |_| {
         operators += 1;
         if operators > MAX_COPIED_OPERATORS {
             return plan_err!(

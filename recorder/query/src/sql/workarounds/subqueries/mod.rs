@@ -19,7 +19,7 @@ mod selection;
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, Result, plan_err};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
@@ -32,7 +32,7 @@ pub(super) use dependent::outer_row_keys;
 use membership::MembershipTest;
 
 use crate::sql::hidden::{has_expression, rewrite_expressions};
-use crate::sql::walk::TransformDyn;
+use crate::sql::walk::WalkDyn;
 
 /// Replaces the subqueries of one plan.
 #[derive(Default)]
@@ -71,7 +71,7 @@ impl SubqueryJoins {
             input = with_outer_columns(input, &sort.expr)?;
         }
         let node = rewrite_expressions(node, |expr| self.replace(expr, &mut input))?.data;
-        let node = node.map_children(|_| Ok(Transformed::yes(input.clone())))?.data;
+        let node = node.map_children_dyn(|_| Ok(Transformed::yes(input.clone())))?.data;
         restore_columns(node.recompute_schema()?, columns)
     }
 
@@ -83,7 +83,7 @@ impl SubqueryJoins {
         let mut with_subquery = Vec::new();
         let mut after_joins = Vec::new();
         for condition in split_conjunction_owned(filter.predicate) {
-            if condition.exists(|part| Ok(needs_join(part)))? {
+            if condition.exists_dyn(|part| Ok(needs_join(part)))? {
                 with_subquery.push(condition);
             } else if condition.contains_outer() {
                 // Above the joins, it can become the condition of this query's own join.
@@ -204,7 +204,7 @@ fn with_outer_columns(input: LogicalPlan, keys: &[SortExpr]) -> Result<LogicalPl
     let LogicalPlan::Projection(projection) = &input else { return Ok(input) };
     let mut outputs = projection.expr.clone();
     for key in keys {
-        key.expr.apply(|part| {
+        key.expr.apply_dyn(|part| {
             for column in outer_columns(part) {
                 let is_missing = !input.schema().has_column(&column)
                     && projection.input.schema().has_column(&column);

@@ -7,13 +7,14 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, SortExpr};
 
 use super::float_order::{CANONICAL, has_canonical_form, is_canonical};
 use super::operands::project_as;
+use crate::sql::walk::WalkDyn;
 
 /// Corrects the keys of a call of an aggregate or a window function.
 pub(super) fn correct_call(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
@@ -111,7 +112,7 @@ fn with_canonical_input(
     if !correct_keys(columns.iter_mut().filter(is_key).collect(), schema) {
         return Ok(Transformed::no(node));
     }
-    node.map_children(|input| {
+    node.map_children_dyn(|input| {
         project_as(columns.clone(), schema, Arc::new(input)).map(Transformed::yes)
     })
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray};
 use datafusion::arrow::datatypes::{DataType, Float32Type, Float64Type};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::functions::core::nullif::NullIfFunc;
 use datafusion::functions_nested::array_has::ArrayHas;
@@ -21,6 +21,7 @@ use super::float_keys;
 use super::operands::{is_choice, is_comparison};
 use crate::sql::hidden::rewrite_expressions;
 use crate::sql::kernel::{CallTypes, Kernel};
+use crate::sql::walk::WalkDyn;
 use crate::sql::wide;
 use crate::sql::workarounds::inspect::{calls, input_schema};
 
@@ -108,7 +109,7 @@ fn computes_float(expr: &Expr, schema: &DFSchema) -> bool {
 /// Wraps a computation, and unwraps its operands, which were visited before it. They keep their
 /// signs, which `atan2` and a division can tell apart.
 fn canonical_result(computed: Expr) -> Result<Expr> {
-    let computed = computed.map_children(|operand| Ok(without_canonical(operand)))?.data;
+    let computed = computed.map_children_dyn(|operand| Ok(without_canonical(operand)))?.data;
     Ok(canonical(computed))
 }
 
