@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 
 use super::shared::Shared;
 use crate::base::StoreError;
-use crate::index::{AllMarks, Entry, FileKind, Listing};
+use crate::index::{AllMarks, Entry, FileKind, Index, Listing};
 use crate::rows::TableState;
 use crate::samples::Sealed;
 
@@ -27,6 +27,16 @@ impl Shared {
         let mut index = self.index.lock();
         let mut listing = index.listing.clone();
         change_listing(&mut listing);
+        self.commit_and_show(&mut index, listing, Box::new(change_tables))
+    }
+
+    /// The part of [`Self::publish`] that is not generic, and so is compiled once for all callers.
+    fn commit_and_show(
+        &self,
+        index: &mut Index,
+        mut listing: Listing,
+        change_tables: Box<dyn FnOnce(&mut TableState) + '_>,
+    ) -> Result<(), StoreError> {
         listing.next_file_number = self.next_file_number.load(Ordering::Relaxed);
         listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
 
