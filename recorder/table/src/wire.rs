@@ -34,6 +34,7 @@ const HAS_NULLS: i64 = 1 << 8;
 /// more for each row.
 const COLUMN_HEADER_BYTES: usize = 44;
 
+const BAD_COUNT: DecodeError = "a batch has a wrong count";
 const BAD_SPANS: DecodeError = "the series of a batch do not fit its rows";
 
 /// Writes the rows of some tables.
@@ -96,12 +97,12 @@ fn put_cells(out: &mut Vec<u8>, cells: &Cells) {
 
 /// Reads what [`put`] wrote, and adds its tables, columns and series to the registry.
 pub fn get(bytes: &[u8], registry: &Registry) -> Result<Vec<(Arc<Table>, Run)>, DecodeError> {
-    let limit = bytes.len().saturating_mul(MAX_EXPANSION).max(MIN_DECODE_LIMIT);
-    let mut streams = Streams::within(bytes, limit);
+    let max_text_bytes = bytes.len().saturating_mul(MAX_EXPANSION);
+    let mut streams = Streams::within(bytes, max_text_bytes.max(MIN_DECODE_LIMIT));
     let run_count = checked_count(streams.integers(1)?[0])?;
     let mut runs = Vec::new();
     for _ in 0..run_count {
-        runs.push(get_run(&mut streams, registry)?);
+        runs.push(get_run(&mut streams, registry, max_text_bytes)?);
     }
     if !streams.is_empty() {
         return Err("a batch has more bytes than its tables");
@@ -112,12 +113,17 @@ pub fn get(bytes: &[u8], registry: &Registry) -> Result<Vec<(Arc<Table>, Run)>, 
 fn get_run(
     streams: &mut Streams<'_>,
     registry: &Registry,
+    max_text_bytes: usize,
 ) -> Result<(Arc<Table>, Run), DecodeError> {
     let counts = streams.integers(4)?;
     let row_count = checked_count(counts[0])?;
     let series_count = checked_count(counts[1])?;
     let tag_count = checked_count(counts[2])?;
     let column_count = checked_count(counts[3])?;
+    // Series, tags and columns are told apart by text, so each takes about a byte of it at least.
+    if series_count.max(tag_count).max(column_count) > max_text_bytes {
+        return Err(BAD_COUNT);
+    }
     let table = registry.table(&streams.table_name()?);
 
     let tag_names = &streams.string_list(tag_count)?;
@@ -126,13 +132,14 @@ fn get_run(
         values_by_tag.push(streams.string_list(series_count)?);
     }
     let series_lens = streams.integers(series_count)?;
-    let times = streams.integers(row_count)?;
 
     let tag_sets = (0..series_count).map(|series| {
         let tags = values_by_tag.iter().enumerate();
         tags.map(move |(tag, values)| (tag_names.get(tag), values.get(series)))
     });
     let spans = checked_spans(table.number_all(tag_sets), series_lens, row_count)?;
+    // Equal times take no bytes, so they are read only now that the series have confirmed their count.
+    let times = streams.integers(row_count)?;
 
     let column_names = streams.string_list(column_count)?;
     let mut columns = Vec::new();
@@ -169,7 +176,7 @@ fn checked_spans(
 }
 
 fn checked_count(number: i64) -> Result<usize, DecodeError> {
-    u32::try_from(number).map(|number| number as usize).map_err(|_| "a batch has a wrong count")
+    u32::try_from(number).map(|number| number as usize).map_err(|_| BAD_COUNT)
 }
 
 fn get_cells(streams: &mut Streams<'_>, rows: usize) -> Result<Cells, DecodeError> {
