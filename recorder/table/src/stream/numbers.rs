@@ -3,7 +3,7 @@
 //! A column is stored as one value if it is constant, and otherwise with pco, a lossless compressor
 //! for numbers, where that helps. Every value comes back bit for bit, even a NaN.
 
-use pco::standalone::{simple_compress, simple_decompress_into};
+use pco::standalone::{FileDecompressor, simple_compress, simple_decompress_into};
 use pco::{ChunkConfig, DeltaSpec, ModeSpec};
 
 use super::codec::{CONST, PCO, PLAIN};
@@ -102,6 +102,22 @@ pub fn put_plain<T: Num>(out: &mut Vec<u8>, values: &[T]) {
     put_stream(out, PLAIN, &plain);
 }
 
+/// How many distinct values a column in pco's format claims to have, if it begins with a dictionary
+/// of them. pco would reserve up to 256 MiB for those before it noticed that they are missing.
+fn declared_dictionary_len(compressed: &[u8]) -> Option<usize> {
+    // A chunk begins with the type and the count of its numbers. Its mode follows, lowest bit first.
+    const TYPE_AND_COUNT_BYTES: usize = 4;
+    const MODE_BITS: u32 = 4;
+    const DICTIONARY_MODE: u32 = 4;
+    const LEN_BITS: u32 = 25;
+
+    let (_, chunk) = FileDecompressor::new(compressed).ok()?;
+    let bits = u32::from_le_bytes(*chunk.get(TYPE_AND_COUNT_BYTES..)?.first_chunk()?);
+    let mode = bits % (1 << MODE_BITS);
+    let len = (bits >> MODE_BITS) % (1 << LEN_BITS);
+    (mode == DICTIONARY_MODE).then_some(len as usize)
+}
+
 impl Streams<'_> {
     /// Reads a column of `count` numbers.
     pub fn numbers<T: Num>(&mut self, count: usize) -> Result<Vec<T>, DecodeError> {
@@ -109,6 +125,9 @@ impl Streams<'_> {
         let (codec, body) = self.next_stream()?;
         let values: Vec<T> = match codec {
             CONST if body.len() == T::SIZE => vec![T::get(body); count],
+            PCO if declared_dictionary_len(body).is_some_and(|len| len > count) => {
+                return Err(WRONG_COUNT);
+            }
             PCO => {
                 let zero = T::get(&[0; 8][..T::SIZE]);
                 let mut values = vec![zero; count];
@@ -126,5 +145,20 @@ impl Streams<'_> {
             return Err(WRONG_COUNT);
         }
         Ok(values)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_length_of_a_dictionary_is_found_where_pco_writes_it() {
+        let values: Vec<i64> = (0..5000).map(|index| index % 700 * 1_000_003).collect();
+        for (mode, len) in [(ModeSpec::TryDict, Some(700)), (ModeSpec::Classic, None)] {
+            let config = ChunkConfig::default().with_mode_spec(mode);
+            let compressed = simple_compress(&values, &config).unwrap();
+            assert_eq!(declared_dictionary_len(&compressed), len);
+        }
     }
 }
