@@ -35,6 +35,8 @@ pub struct ProtobufReader<'a> {
     series_count: u64,
     /// The incomplete part has at least this length.
     needed_bytes: usize,
+    /// The first byte of the request, which gives away JSON that was sent as another format.
+    first_byte: Option<u8>,
     /// Whether the framing was invalid, after which all input is discarded.
     has_failed: bool,
     /// Scratch space for reordering a point's fields.
@@ -54,6 +56,7 @@ impl<'a> ProtobufReader<'a> {
             point_count: 0,
             series_count: 0,
             needed_bytes: 0,
+            first_byte: None,
             has_failed: false,
             scratch: Vec::new(),
         }
@@ -69,6 +72,7 @@ impl<'a> ProtobufReader<'a> {
             return 0;
         }
         self.needed_bytes = 0;
+        self.first_byte = self.first_byte.or(bytes.first().copied());
 
         let heads = self.builder.heads;
         let mut cache = heads.cache.read();
@@ -92,7 +96,7 @@ impl<'a> ProtobufReader<'a> {
                     break;
                 }
                 Err(broken) => {
-                    self.fail(bytes, broken);
+                    self.fail(broken);
                     wire.offset = bytes.len();
                     break;
                 }
@@ -118,10 +122,10 @@ impl<'a> ProtobufReader<'a> {
         (self.builder.batch, self.builder.report)
     }
 
-    /// Reports invalid framing in the chunk `bytes`, and gives up on the request.
-    fn fail(&mut self, bytes: &[u8], broken: Broken) {
+    /// Reports invalid framing, and gives up on the request.
+    fn fail(&mut self, broken: Broken) {
         let part_count = self.point_count + self.series_count;
-        let reason = if part_count == 0 && matches!(bytes[0], b'{' | b'[') {
+        let reason = if part_count == 0 && matches!(self.first_byte, Some(b'{' | b'[')) {
             "this looks like JSON: name its content type, application/json".into()
         } else {
             format!("{broken}: nothing after this position could be read")
