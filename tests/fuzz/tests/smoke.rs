@@ -14,6 +14,19 @@ fn every_target_has_a_test_here() {
     }
 }
 
+/// Each file in `found` is named `TARGET.what-it-found`.
+#[test]
+fn inputs_that_have_found_a_bug_pass() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/found");
+    for entry in std::fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        let name = path.file_stem().unwrap().to_str().unwrap();
+        let target = tidewire_fuzz::target(name).expect(name);
+        println!("{}", path.display());
+        (target.run)(&std::fs::read(&path).unwrap());
+    }
+}
+
 #[test]
 fn cdr_payloads_are_read_or_refused() {
     run("cdr_decode", 20_000);
