@@ -28,7 +28,6 @@ pub struct Part {
     tables: Vec<Arc<PartTable>>,
     /// The registry number of each table with its index in `tables`, ascending.
     indices_by_id: Vec<(u32, usize)>,
-    len: u64,
 }
 
 impl Part {
@@ -95,7 +94,7 @@ impl Part {
         check_header(path, &*file)?;
         let directory = read_directory(path, &*file, len)?;
 
-        let source = Arc::new(PartSource { path: path.to_owned(), number, file, cache });
+        let source = Arc::new(PartSource { path: path.to_owned(), number, file, len, cache });
         let mut tables = Vec::with_capacity(directory.tables.len());
         let mut first_stream = 0;
         for entry in directory.tables {
@@ -107,14 +106,7 @@ impl Part {
         let mut indices_by_id: Vec<_> =
             tables.iter().map(|table| table.table().id).zip(0..).collect();
         indices_by_id.sort_unstable();
-        Ok(Self {
-            source,
-            seq: directory.seq,
-            replaces: directory.replaces,
-            tables,
-            indices_by_id,
-            len,
-        })
+        Ok(Self { source, seq: directory.seq, replaces: directory.replaces, tables, indices_by_id })
     }
 
     /// What the file has of the table with this id. Only that table's series are numbered for it.
@@ -160,7 +152,7 @@ impl Part {
 
     /// Length of the file in bytes.
     pub fn bytes(&self) -> u64 {
-        self.len
+        self.source.len
     }
 }
 

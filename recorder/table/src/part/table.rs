@@ -38,6 +38,8 @@ pub(super) struct PartSource {
     /// Tells the file from others in the cache.
     pub number: u64,
     pub file: Arc<dyn ReadAt>,
+    /// The length of the file when it was opened.
+    pub len: u64,
     pub cache: Arc<Cache>,
 }
 
@@ -311,6 +313,9 @@ impl PartTable {
     /// Reads the bytes of a stream, and verifies their checksum.
     fn read_stream(&self, block: &Block, stream: usize) -> Result<Vec<u8>, TableError> {
         let StreamEntry { len, crc } = block.streams[stream];
+        if u64::from(len) > self.source.len {
+            return Err(self.damaged(block, stream, "a column is longer than the file"));
+        }
         let mut bytes = vec![0; len as usize];
         match self.source.file.read_at(&mut bytes, block.stream_offset(stream)) {
             Ok(()) => {}
