@@ -110,8 +110,8 @@ fn lost_in_a_stall(topic: &str, blocking: Blocking, start_writer: impl Fn(u16) -
     let numbers = samples.iter().map(|sample| sample.info.sequence);
     let span = numbers.clone().max().unwrap() - numbers.min().unwrap() + 1;
     let missing = span - samples.len() as u64;
-    // The two counts are equal unless a busy machine has kept the recorder behind. Then the last one
-    // includes what the writer still owed at the stop, which leaves no gap.
+    // The two counts are equal unless a busy machine has kept the recorder behind. Then the last
+    // one includes what the writer still owed at the stop, which leaves no gap.
     let counted = after_stall.lost..=at_end.lost;
     assert!(counted.contains(&missing), "{missing} are missing, and {counted:?} were counted");
     missing

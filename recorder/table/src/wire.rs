@@ -138,7 +138,7 @@ fn get_run(
         tags.map(move |(tag, values)| (tag_names.get(tag), values.get(series)))
     });
     let spans = checked_spans(table.number_all(tag_sets), series_lens, row_count)?;
-    // Equal times take no bytes, so they are read only now that the series have confirmed their count.
+    // Equal times take no bytes, so they are read only once the series confirm their count.
     let times = streams.integers(row_count)?;
 
     let column_names = streams.string_list(column_count)?;

@@ -105,7 +105,7 @@ pub fn put_plain<T: Num>(out: &mut Vec<u8>, values: &[T]) {
 /// How many distinct values a column in pco's format claims to have, if it begins with a dictionary
 /// of them. pco would reserve up to 256 MiB for those before it noticed that they are missing.
 fn declared_dictionary_len(compressed: &[u8]) -> Option<usize> {
-    // A chunk begins with the type and the count of its numbers. Its mode follows, lowest bit first.
+    // A chunk begins with the type and count of its numbers. Its mode follows, lowest bit first.
     const TYPE_AND_COUNT_BYTES: usize = 4;
     const MODE_BITS: u32 = 4;
     const DICTIONARY_MODE: u32 = 4;
