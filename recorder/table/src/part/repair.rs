@@ -106,6 +106,10 @@ impl ReadAt for Repaired {
 
 impl Repaired {
     fn read_vec(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        // A damaged length must not cause an allocation.
+        if len as u64 > self.size()? {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
         let mut bytes = vec![0; len];
         self.read_at(&mut bytes, offset)?;
         Ok(bytes)
