@@ -29,12 +29,14 @@ pub mod pattern;
 pub mod size;
 mod stream;
 pub mod suggest;
+#[cfg(feature = "unpack")]
 mod unpack;
 
 pub use decimal::Decimal;
 pub use decode::{TextError, decode, encoding, read, utf16};
 pub use hex::{hex, unhex};
 pub use stream::Stream;
+#[cfg(feature = "unpack")]
 pub use unpack::{expansion_error, is_packed, max_expansion, unpack};
 
 /// Quotes an SQL identifier.
