@@ -3,14 +3,14 @@
 //! A test writes a number to an [`Instance`]. Keyed topics carry it as a `Temperature`, and unkeyed
 //! ones as a `Block64`.
 
-use tidewire_bus::{RawWriter, WriteError, Writer, now_ns};
+use tidewire_bus::{Participant, RawWriter, WriteError, Writer, now_ns};
 use tidewire_idl::{Encoding, Endian, Representation, TypeSupport};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::DataRepresentation;
 use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
-use crate::common::TIMEOUT;
+use crate::common::{TIMEOUT, until};
 
 /// An instance of a keyed topic, by its number. Unkeyed topics ignore it.
 #[derive(Clone, Copy)]
@@ -121,5 +121,21 @@ impl AnyWriter {
             Self::Raw { writer, .. } => writer.wait_for_readers(readers, TIMEOUT),
         }
         .unwrap();
+    }
+
+    /// Drops the writer, and waits until `observer` no longer lists it. It owns its instances until
+    /// then, which may be a moment after a reader's count of matches has fallen.
+    pub fn leave(self, observer: &Participant) {
+        let guid = match &self {
+            Self::Keyed(writer) => writer.guid(),
+            Self::Unkeyed(writer) => writer.guid(),
+            Self::Raw { writer, .. } => writer.guid(),
+        };
+        drop(self);
+
+        until("the writer's end", || {
+            let mut writers = observer.topics().into_iter().flat_map(|topic| topic.writers);
+            writers.all(|writer| writer.guid != guid)
+        });
     }
 }

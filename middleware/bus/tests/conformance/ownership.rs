@@ -104,7 +104,7 @@ pub fn hand_over(cell: &Combination<'_>) -> Finding {
         assert_eq!(reader.take_values_up_to(4), [4]);
     }
 
-    drop(strong);
+    strong.leave(cell.reading());
     until("the end of the strong writer", || reader.matched_writers() == 1);
     weak.write(Instance(1), 5);
     assert_eq!(reader.take_values_up_to(5), [5]);

@@ -195,7 +195,7 @@ fn a_weaker_writer_writes_on(fixture: &Fixture, history: History) {
     }
     assert_eq!(reader.read_values(), [1, 3, 4], "the weaker is not heard");
 
-    drop(strong);
+    strong.leave(&fixture.reading);
     until("the owner's end", || reader.matched_writers() == 1);
     assert!(!reader.has_ended_instance(), "the weaker one writes it still");
     weak.write(Instance(1), 5);
