@@ -252,3 +252,14 @@ impl Upload {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_quotes_stand_for_one_only_within_quotes() {
+        assert_eq!(without_sql_quotes(r#"plant."2"" pipe""#), r#"plant.2" pipe"#);
+        assert_eq!(without_sql_quotes(r#"plant."".pipe"#), "plant..pipe");
+    }
+}

@@ -206,3 +206,16 @@ pub fn repair(file: Arc<dyn ReadAt>) -> io::Result<Repaired> {
     }
     Ok(repaired)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_longer_than_the_file_is_refused_before_it_is_allocated() {
+        let file = Arc::new(tempfile::tempfile().unwrap());
+        let mut repaired = Repaired { file, flips: Vec::new() };
+        let error = repaired.check(0, usize::MAX, 0).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+    }
+}
