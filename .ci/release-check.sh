@@ -196,6 +196,7 @@ tests_of_release() {
     [[ $release != "${RELEASES[0]}" ]] ||
       sed -i 's/times.contains(time) && \*\*value/times.contains(*time) \&\& **value/' recorder/influxql/tests/support/memory.rs
     cargo check --quiet --locked --profile demo --workspace --examples
+    cat tests/api/retried-tests.toml >>.ci/nextest.toml
     # Another wrapper keeps these artifacts apart from those of the checkout.
     echo "# $release" >>.ci/test-rustc.sh
     outdated=$(sed -E '/^#/d; s/^(\S+) (\S+) .*/| (binary_id(=\1) \& test(=\2))/' "$outdated_list" | tr -d '\n')
