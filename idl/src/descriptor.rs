@@ -224,12 +224,26 @@ pub struct TypeDescriptor {
 #[derive(Deserialize)]
 struct Stored {
     name: String,
-    types: BTreeMap<String, Definition>,
+    types: StoredDefinitions,
     inexact: Option<BTreeSet<String>>,
 }
 
+/// Definitions are read by way of a JSON value, so that their large deserializer is compiled only
+/// here, and not again in each crate that reads a descriptor.
+#[derive(Deserialize)]
+#[serde(try_from = "serde_json::Value")]
+struct StoredDefinitions(BTreeMap<String, Definition>);
+
+impl TryFrom<serde_json::Value> for StoredDefinitions {
+    type Error = serde_json::Error;
+
+    fn try_from(json: serde_json::Value) -> Result<Self, Self::Error> {
+        serde_json::from_value(json).map(Self)
+    }
+}
+
 impl From<Stored> for TypeDescriptor {
-    fn from(Stored { name, types, inexact }: Stored) -> Self {
+    fn from(Stored { name, types: StoredDefinitions(types), inexact }: Stored) -> Self {
         let inexact = inexact.unwrap_or_else(|| types.keys().cloned().collect());
         Self { name, types, inexact }
     }
