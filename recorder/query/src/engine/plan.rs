@@ -17,6 +17,7 @@ use datafusion::execution::context::SessionContext;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
+use futures::future::BoxFuture;
 
 use super::planner::{StatementPlanner, read_only};
 use super::state::EngineState;
@@ -73,20 +74,25 @@ impl SqlPlan {
 }
 
 impl EngineState {
-    pub(super) async fn plan(
-        &self,
-        sql: &str,
-        scope: &ReadScope,
-        attempt: &Arc<Attempt>,
+    /// Plans a statement. The future is boxed because an `async fn`, with all that it awaits, is
+    /// compiled again in each crate that polls it.
+    pub(super) fn plan<'a>(
+        &'a self,
+        sql: &'a str,
+        scope: &'a ReadScope,
+        attempt: &'a Arc<Attempt>,
         columns: ColumnLayout,
-    ) -> Result<PlannedStatement, QueryError> {
-        let catalog = Arc::new(self.catalog(scope, attempt)?);
-        let planned = self.plan_in(catalog.clone(), sql, scope, columns).await;
-        if let Err(QueryError::UnknownTable { .. } | QueryError::UnknownColumn { .. }) = planned {
-            // A group that was not asked may have it.
-            catalog.require_all().map_err(|error| self.store_error(error))?;
-        }
-        planned
+    ) -> BoxFuture<'a, Result<PlannedStatement, QueryError>> {
+        Box::pin(async move {
+            let catalog = Arc::new(self.catalog(scope, attempt)?);
+            let planned = self.plan_in(catalog.clone(), sql, scope, columns).await;
+            if let Err(QueryError::UnknownTable { .. } | QueryError::UnknownColumn { .. }) = planned
+            {
+                // A group that was not asked may have it.
+                catalog.require_all().map_err(|error| self.store_error(error))?;
+            }
+            planned
+        })
     }
 
     async fn plan_in(

@@ -10,6 +10,7 @@ use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot};
 
 use super::execute::{Execution, StartedQuery};
@@ -82,16 +83,8 @@ impl Running {
         let (header_sender, header) = oneshot::channel();
         let (message_sender, messages) = mpsc::channel(PREFETCH_BATCHES);
         let sender = ResultSender { header: header_sender, messages: message_sender };
-        let sql = sql.to_owned();
-        let scope = scope.clone();
         let threads = idle_threads.take()?;
-        threads.spawn(async move {
-            match state.run(&sql, &scope).await {
-                Ok(StartedQuery::Table(table)) => sender.send_table(table).await,
-                Ok(StartedQuery::Running(execution)) => sender.send_stream(execution, &sql).await,
-                Err(error) => sender.send_failure(error),
-            }
-        });
+        threads.spawn(sender.run(state, sql.to_owned(), scope.clone()));
 
         let ResultHeader { schema, notes, tags } =
             header.await.map_err(|_| QueryError::task_died())??;
@@ -167,6 +160,18 @@ struct ResultSender {
 }
 
 impl ResultSender {
+    /// Runs a statement and sends its result. The future is boxed for the same reason as that of
+    /// [`EngineState::plan`].
+    fn run(self, state: Arc<EngineState>, sql: String, scope: ReadScope) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            match state.run(&sql, &scope).await {
+                Ok(StartedQuery::Table(table)) => self.send_table(table).await,
+                Ok(StartedQuery::Running(execution)) => self.send_stream(execution, &sql).await,
+                Err(error) => self.send_failure(error),
+            }
+        })
+    }
+
     fn send_failure(self, error: QueryError) {
         let _ = self.header.send(Err(error));
     }
