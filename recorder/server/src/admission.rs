@@ -53,10 +53,12 @@ impl Permit {
         self,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = Result<T, ApiError>> {
-        let task = spawn_blocking(move || {
+        // Without the box, the runtime's code for a task is compiled again for each caller.
+        let job: Box<dyn FnOnce() -> T + Send> = Box::new(move || {
             let _permit = self.0;
             job()
         });
+        let task = spawn_blocking(job);
         async {
             task.await.map_err(|error| {
                 tracing::error!(%error, "a request handler panicked");
