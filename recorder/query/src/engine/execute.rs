@@ -11,6 +11,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::context::SessionContext;
 use datafusion::logical_expr::LogicalPlan;
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 
 use super::plan::{ColumnLayout, PlannedStatement, SqlPlan};
 use super::state::{EngineState, Retries};
@@ -68,9 +69,14 @@ impl Execution {
 }
 
 impl EngineState {
-    /// Runs a statement and collects its result.
-    pub(super) async fn collect(&self, sql: &str, scope: &ReadScope) -> Result<Table, QueryError> {
-        Ok(self.collect_with_open_ends(sql, scope).await?.0)
+    /// Runs a statement and collects its result. The future is boxed for the same reason as that
+    /// of [`Self::plan`].
+    pub(super) fn collect<'a>(
+        &'a self,
+        sql: &'a str,
+        scope: &'a ReadScope,
+    ) -> BoxFuture<'a, Result<Table, QueryError>> {
+        Box::pin(async move { Ok(self.collect_with_open_ends(sql, scope).await?.0) })
     }
 
     /// Also returns the readings whose successors will change the totals of a continuous query.
