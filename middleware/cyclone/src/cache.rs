@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use cyclors::{dds_return_t, ddsi_serdata};
 use tidewire_idl::{Guid, InstanceState, KeyHash};
-use tidewire_transport::dds::{DdsSample, Sink};
+use tidewire_transport::dds::{DdsSample, Pressure, Sink};
 
 use crate::alias::TopicNaming;
 use crate::serdata::Serdata;
@@ -143,6 +143,11 @@ impl ForwardingCache {
             let is_new = self.shared.throttles.add(writer, gauge);
             if is_new {
                 self.shared.post(EventMessage::Throttle);
+            }
+            // On a busy host, more than fits may arrive before the event thread runs.
+            if gauge.get() == Pressure::Refusing {
+                // SAFETY: this is called during the delivery of that writer's sample.
+                unsafe { proxy_writer::refuse_during_delivery(self.domain, writer) };
             }
             return;
         }

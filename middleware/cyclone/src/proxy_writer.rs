@@ -135,17 +135,41 @@ pub(crate) unsafe fn apply(domain: DomainState, writer: Guid, pressure: Pressure
 /// # Safety
 /// This thread is delivering a sample of that writer to a reader of the domain.
 pub(crate) unsafe fn acknowledge_during_delivery(domain: DomainState, writer: Guid) {
-    // SAFETY: a thread that delivers is awake. If it does so synchronously, it holds the writer's
-    // lock; that bit never changes.
+    // SAFETY: this thread is delivering, and holds the lock of what is found.
     unsafe {
-        if let Some(proxy) = find(domain, writer)
-            && (&raw const (*proxy).flags).read_volatile() & DELIVERS_SYNCHRONOUSLY != 0
-        {
+        if let Some(proxy) = find_locked_by_delivery(domain, writer) {
             update_readers(proxy, |reader| {
                 reader.flags |= ACK_IS_DUE;
                 true
             });
         }
+    }
+}
+
+/// Ignores a remote writer's samples from the next one on, until [`apply`] lowers the pressure.
+///
+/// # Safety
+/// This thread is delivering a sample of that writer to a reader of the domain.
+pub(crate) unsafe fn refuse_during_delivery(domain: DomainState, writer: Guid) {
+    // SAFETY: this thread is delivering, and holds the lock of what is found.
+    unsafe {
+        if let Some(proxy) = find_locked_by_delivery(domain, writer) {
+            apply_locked(proxy, Pressure::Refusing);
+        }
+    }
+}
+
+/// Looks up the remote writer whose sample is being delivered, if this thread holds its lock.
+///
+/// # Safety
+/// This thread is delivering a sample of that writer, and uses the result only as long as that
+/// lasts.
+unsafe fn find_locked_by_delivery(domain: DomainState, writer: Guid) -> Option<*mut ProxyWriter> {
+    // SAFETY: a thread that delivers is awake. The bit never changes, so it needs no lock.
+    unsafe {
+        let proxy = find(domain, writer)?;
+        let flags = (&raw const (*proxy).flags).read_volatile();
+        (flags & DELIVERS_SYNCHRONOUSLY != 0).then_some(proxy)
     }
 }
 

@@ -1,8 +1,8 @@
 //! The remote writers that are slowed down for readers that are behind.
 //!
-//! A receive thread adds a writer when it finds a reader under pressure. The event thread then
-//! follows the reader's gauge until it is relaxed, so taking samples needs no call into Cyclone
-//! DDS.
+//! A receive thread adds a writer when it finds a reader under pressure, and begins a refusal
+//! itself. The event thread then follows the reader's gauge until it is relaxed, so taking samples
+//! needs no call into Cyclone DDS.
 //!
 //! A reader's *gauge* shows its pressure, which is how much its writers are to be held back. A
 //! *round* reads the gauges, and applies to each writer the highest pressure among its readers.
