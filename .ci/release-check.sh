@@ -162,6 +162,21 @@ upgrade() {
 }
 
 released_tests() {
+  # All releases share one clone, so that today's crates are compiled once.
+  git clone --quiet "$url" "$work/clone"
+  (
+    cd "$work/clone"
+    # The old tests find each other's files by relative paths.
+    grep -v '^#' tests/api/moved-crates.txt | while read -r old_folder folder; do
+      git mv "$folder" "$old_folder"
+      sed -i "s|\"$folder\"|\"$old_folder\"|" Cargo.toml
+    done
+    cat tests/api/retried-tests.toml >>.ci/nextest.toml
+    # Another wrapper keeps these artifacts apart from those of the checkout.
+    echo "# For the tests of releases." >>.ci/test-rustc.sh
+    git add --all
+  )
+  prepared_tree=$(git -C "$work/clone" write-tree)
   for release in "${RELEASES[@]}"; do
     tests_of_release "$release"
   done
@@ -173,14 +188,10 @@ tests_of_release() {
   local release=$1 outdated_list=$here/tests/api/outdated-tests-$1.txt
   [[ $release != "${RELEASES[0]}" ]] || outdated_list=$here/tests/api/outdated-tests.txt
   [[ -e $outdated_list ]] || outdated_list=/dev/null
-  git clone --quiet "$url" "$work/tree-$release"
   (
-    cd "$work/tree-$release"
-    # The old tests find each other's files by relative paths.
-    grep -v '^#' tests/api/moved-crates.txt | while read -r old_folder folder; do
-      git mv "$folder" "$old_folder"
-      sed -i "s|\"$folder\"|\"$old_folder\"|" Cargo.toml
-    done
+    cd "$work/clone"
+    # This removes the files of the release before, and touches no others.
+    git read-tree --reset -u "$prepared_tree"
     crates=()
     for manifest in $(git ls-tree -r --name-only "$release" | grep -E '^(middleware|qos|recorder|analytics|idl|launch/[a-z]+)/.*Cargo.toml'); do
       tests=$(dirname "$manifest")/tests
@@ -196,9 +207,6 @@ tests_of_release() {
     [[ $release != "${RELEASES[0]}" ]] ||
       sed -i 's/times.contains(time) && \*\*value/times.contains(*time) \&\& **value/' recorder/influxql/tests/support/memory.rs
     cargo check --quiet --locked --profile demo --workspace --examples
-    cat tests/api/retried-tests.toml >>.ci/nextest.toml
-    # Another wrapper keeps these artifacts apart from those of the checkout.
-    echo "# $release" >>.ci/test-rustc.sh
     outdated=$(sed -E '/^#/d; s/^(\S+) (\S+) .*/| (binary_id(=\1) \& test(=\2))/' "$outdated_list" | tr -d '\n')
     .ci/test.sh "${crates[@]}" --test '*' -E "all() - (none() $outdated)"
   )
