@@ -54,11 +54,14 @@ on() { TIDEWIRE_DDS=$1 run --profile "$1"; }
 # These mostly compile, while many tests mostly wait.
 background_stages() {
   stage "doctests (background)" cargo test --locked --profile demo "${runner[@]}" --workspace --doc --quiet --no-fail-fast
-  stage "build wheel (background)" nice -n 19 deploy/wheel.sh build "$CARGO_TARGET_DIR/test-wheel"
-  [[ -z ${TIDEWIRE_LINT:-} ]] || stage "lint (background)" nice -n 19 make --no-print-directory lint
+  renice --priority 19 --pid $BASHPID >/dev/null
+  stage "build wheel (background)" deploy/wheel.sh build "$CARGO_TARGET_DIR/test-wheel"
+  [[ -z ${TIDEWIRE_LINT:-} ]] || stage "lint (background)" make --no-print-directory lint
 }
 join_background() {
   local status=0
+  # At their low priority, other load on the machine would starve them. Only root may raise it again.
+  renice --priority "$(nice)" --pgrp "$background" &>/dev/null || true
   wait "$background" || status=$?
   background=
   cat "$work/background.log"
