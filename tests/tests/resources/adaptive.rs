@@ -6,6 +6,7 @@
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Peer, root};
 
+use super::foreign_load::ForeignLoad;
 use super::*;
 
 /// Returns a launch file with a simulated pump, and a recorder, detector and viewer that read it.
@@ -66,6 +67,7 @@ fn assert_controller_is_replaceable(run: &Run) {
 fn under_load_the_viewer_is_throttled_first_and_restored_afterwards() {
     let Some(stress) = Peer::program("stress-ng") else { return };
     let sandbox = Sandbox::new();
+    let foreign_load = ForeignLoad::detect();
     let domain = free_domain();
     let run = sandbox.up("run", &plant_launch_file(domain), "");
     // A second run sees the same load, but must take no step.
@@ -97,6 +99,9 @@ fn under_load_the_viewer_is_throttled_first_and_restored_afterwards() {
     assert_eq!(frozen.interrupt().summary["steps"], 0);
 
     drop(load);
+    if let Some(foreign_load) = foreign_load {
+        foreign_load.hide(&sandbox);
+    }
     let restoring_steps = [
         "detector waiting sleeps: no node is behind",
         "viewer shows all samples: no node is behind",

@@ -7,6 +7,7 @@
 
 mod adaptive;
 mod declared;
+mod foreign_load;
 mod hosts;
 mod latency;
 mod memory;
