@@ -98,8 +98,6 @@ def discovered(participant, topic_name):
 def publish(participant, topic, qos, type_name, count):
     writer = DataWriter(participant, topic, qos=qos)
     wait_for(lambda: writer.get_matched_subscriptions(), "no reader for the topic")
-    # The reader's side may match a moment later than ours.
-    time.sleep(0.5)
     say(event="matched")
     for i in range(count):
         sample = make(type_name, i)
