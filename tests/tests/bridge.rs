@@ -5,18 +5,20 @@
 //! serial number. A sample "crosses" when it reaches the other site.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use tidewire_bridge::{BridgeOptions, BridgeStats, Mode};
+use tidewire_bridge::{BridgeOptions, BridgeStats, Hooks, Mode, Options, Status};
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Change, Participant, RawTopic, Reader, Transports, Writer, now_ns};
 use tidewire_idl::{Encoding, InstanceState, TypeSupport};
 use tidewire_qos::{DataRepresentation, History, Qos, Reliability, ResourceLimits};
 use tidewire_skip::ChildProgram;
-use tidewire_tests::{Child, Peer, SlowLink, TIMEOUT, free_port, participant, tidewire, until};
+use tidewire_tests::{
+    Child, Peer, SlowLink, StopOnDrop, TIMEOUT, free_port, participant, tidewire, until,
+};
 use tidewire_types::event::Anomaly;
 
 /// A rate, in bytes a second, for tests that are not about bandwidth.
@@ -481,32 +483,52 @@ fn a_stopped_remote_reader_blocks_only_its_topic_and_loses_nothing() {
     assert_eq!(remote_reader.event("done", TIMEOUT)["count"], HELD_SAMPLES - 1);
 }
 
+/// Runs a bridge that keeps its newest status in `status`, until `stop` is set.
+fn run_with_status(options: &BridgeOptions, stop: &AtomicBool, status: &Mutex<Status>) {
+    let keep = |newest: &Status| *status.lock().unwrap() = newest.clone();
+    let mut hooks = Hooks::default();
+    hooks.told = Some(&keep);
+    let types = tidewire_types::registry();
+    tidewire_bridge::run_with(options, &Options::in_memory(), &types, stop, hooks).unwrap();
+}
+
 #[test]
 fn samples_delivered_by_a_killed_bridge_are_not_counted_as_lost() {
     let sites = Sites::new();
     let endpoint = format!("tcp/127.0.0.1:{}", free_port());
-    let plant =
-        Bridge::start(BridgeOptions { listen: vec![endpoint.clone()], ..sites.options("plant") });
-    let domain = sites.exchange.domain().to_string();
-    let args = ["bridge", "--site", "exchange", "--domain", &domain, "--connect", &endpoint];
-    let exchange = Child::spawn(&mut tidewire(&args));
-    until("the bridges connect", || !plant.stats.sites.lock().is_empty());
-    let reader = sites.exchange.reader::<Anomaly>("shared", &Qos::reliable()).unwrap();
-    let writer = sites.plant.writer::<Anomaly>("shared", &Qos::reliable()).unwrap();
-    assert!(writer.wait_for_followers(TIMEOUT));
-    for i in 0..20 {
-        writer.write(&anomaly("p", f64::from(i))).unwrap();
-        assert_eq!(take(&reader).score, f64::from(i));
-    }
+    let plant = BridgeOptions { listen: vec![endpoint.clone()], ..sites.options("plant") };
+    let stop = AtomicBool::new(false);
+    let status = Mutex::new(Status::default());
+    let is_connected = || status.lock().unwrap().sites.iter().any(|site| site.joined);
 
-    // By then it has acknowledged what it has written.
-    std::thread::sleep(Duration::from_secs(3));
-    exchange.signal(libc::SIGKILL);
-    until("the site is disconnected", || plant.stats.sites.lock().is_empty());
+    std::thread::scope(|scope| {
+        let _stop_plant = StopOnDrop(&stop);
+        scope.spawn(|| run_with_status(&plant, &stop, &status));
+        let domain = sites.exchange.domain().to_string();
+        let args = ["bridge", "--site", "exchange", "--domain", &domain, "--connect", &endpoint];
+        let exchange = Child::spawn(&mut tidewire(&args));
+        until("the bridges connect", is_connected);
 
-    let stats = plant.stats.clone();
-    drop(plant);
-    assert_eq!(stats.unsent.load(Ordering::Relaxed), 0);
+        let reader = sites.exchange.reader::<Anomaly>("shared", &Qos::reliable()).unwrap();
+        let writer = sites.plant.writer::<Anomaly>("shared", &Qos::reliable()).unwrap();
+        assert!(writer.wait_for_followers(TIMEOUT));
+        for i in 0..20 {
+            writer.write(&anomaly("p", f64::from(i))).unwrap();
+            assert_eq!(take(&reader).score, f64::from(i));
+        }
+
+        let delivered_at = now_ns();
+        until("the exchange acknowledges what it has written", || {
+            let status = status.lock().unwrap();
+            status.time > delivered_at && status.sites[0].behind.samples == 0
+        });
+        exchange.signal(libc::SIGKILL);
+        until("the site is disconnected", || !is_connected());
+    });
+
+    let flows = status.into_inner().unwrap().topics;
+    assert!(flows.iter().any(|flow| flow.topic == "shared"), "{flows:?}");
+    assert!(flows.iter().all(|flow| flow.dropped.is_empty()), "{flows:?}");
 }
 
 #[test]

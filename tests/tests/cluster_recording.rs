@@ -157,21 +157,46 @@ fn three_replicas<'a>(hosts: Option<&'a TwoHosts>, dir: &Path, domain: u16) -> V
     recorders
 }
 
-/// Writers that have finished, but still serve recorders that catch up.
-struct FinishedWriters {
-    sample_count: u64,
-    _numbers: Writer<Temperature>,
-    _lines: Writer<Row>,
+/// The writers of both counters.
+struct Writers {
+    numbers: Writer<Temperature>,
+    lines: Writer<Row>,
     _bus: Participant,
 }
 
-fn write_numbers_and_lines(domain: u16, stop: &AtomicBool) -> FinishedWriters {
-    let bus = participant(domain, "writer");
-    let numbers = bus.writer::<Temperature>("numbers", &Qos::reliable()).unwrap();
-    let lines = bus.writer::<Row>("lines", &Qos::reliable()).unwrap();
-    numbers.wait_for_readers(1, TIMEOUT).unwrap();
-    lines.wait_for_readers(1, TIMEOUT).unwrap();
+impl Writers {
+    /// Returns once each has a reader.
+    fn connect(domain: u16) -> Self {
+        let bus = participant(domain, "writer");
+        let numbers = bus.writer::<Temperature>("numbers", &Qos::reliable()).unwrap();
+        let lines = bus.writer::<Row>("lines", &Qos::reliable()).unwrap();
+        numbers.wait_for_readers(1, TIMEOUT).unwrap();
+        lines.wait_for_readers(1, TIMEOUT).unwrap();
+        Self { numbers, lines, _bus: bus }
+    }
 
+    /// Starts a recorder, and waits until each writer has matched its reader.
+    fn start_and_match(&self, recorder: &mut Recorder) {
+        let known =
+            [self.numbers.matched_subscriptions(), self.lines.matched_subscriptions()].concat();
+        recorder.start();
+        let has_new = |readers: Vec<_>| readers.iter().any(|reader| !known.contains(reader));
+        until("it reads numbers", || has_new(self.numbers.matched_subscriptions()));
+        until("it reads lines", || has_new(self.lines.matched_subscriptions()));
+    }
+}
+
+/// Runs `work` on `host`, or here without one.
+fn run_on<T: Send>(host: Option<&Namespace>, work: impl FnOnce() -> T + Send) -> T {
+    match host {
+        Some(host) => host.enter(work),
+        None => work(),
+    }
+}
+
+/// Returns how many numbers it has written.
+fn write_numbers_and_lines(writers: &Writers, stop: &AtomicBool) -> u64 {
+    let Writers { numbers, lines, .. } = writers;
     let mut count = 0_u64;
     while !stop.load(Ordering::Relaxed) {
         for _ in 0..SAMPLES_PER_ROW {
@@ -187,11 +212,16 @@ fn write_numbers_and_lines(domain: u16, stop: &AtomicBool) -> FinishedWriters {
         retry_write(WRITE_TIMEOUT, || lines.write(&row));
         sleep(Duration::from_millis(5));
     }
-    FinishedWriters { sample_count: count, _numbers: numbers, _lines: lines, _bus: bus }
+    count
 }
 
 /// Pauses or kills one random recorder at a time, for `duration`.
-fn inject_faults(recorders: &mut [Recorder], random: &mut StdRng, duration: Duration) {
+fn inject_faults(
+    recorders: &mut [Recorder],
+    writers: &Writers,
+    random: &mut StdRng,
+    duration: Duration,
+) {
     let started = Instant::now();
     while started.elapsed() < duration {
         let outage = Duration::from_millis(random.random_range(100..4000));
@@ -206,9 +236,9 @@ fn inject_faults(recorders: &mut [Recorder], random: &mut StdRng, duration: Dura
             println!("{time:5.1} s: recorder {victim} is killed");
             recorders[victim].kill();
             sleep(outage);
-            recorders[victim].start();
+            writers.start_and_match(&mut recorders[victim]);
         }
-        // It must match the writer again before another recorder fails.
+        // All three record for a while between two faults.
         sleep(Duration::from_secs(3));
     }
 }
@@ -228,27 +258,26 @@ fn each_sample_is_recorded_exactly_once_across_failovers() {
     recorders[0].start();
 
     let stop = AtomicBool::new(false);
-    let write = || write_numbers_and_lines(domain, &stop);
-    let writers = std::thread::scope(|scope| {
+    let host = hosts.as_ref().map(|hosts| &hosts.left);
+    let writers = run_on(host, || Writers::connect(domain));
+    let write = || write_numbers_and_lines(&writers, &stop);
+    let sample_count = std::thread::scope(|scope| {
         let stop_writer = StopOnDrop(&stop);
-        let host = hosts.as_ref().map(|hosts| &hosts.left);
-        let writer = scope.spawn(move || match host {
-            Some(host) => host.enter(write),
-            None => write(),
-        });
+        let writer = scope.spawn(|| run_on(host, write));
         until("the first one records", || recorders[0].is_recording());
-        recorders[1..].iter_mut().for_each(Recorder::start);
+        for recorder in &mut recorders[1..] {
+            writers.start_and_match(recorder);
+        }
         until("the others do", || recorders.iter().all(Recorder::is_recording));
 
-        inject_faults(&mut recorders, &mut random, duration);
+        inject_faults(&mut recorders, &writers, &mut random, duration);
 
         drop(stop_writer);
         writer.join().unwrap()
     });
 
     // A recorder that was down may still be catching up, so the writers stay until all is stored.
-    let written =
-        [(NUMBERS, writers.sample_count), (LINES, writers.sample_count / SAMPLES_PER_ROW)];
+    let written = [(NUMBERS, sample_count), (LINES, sample_count / SAMPLES_PER_ROW)];
     for (counter, count) in written {
         until("the last sample is stored", || {
             recorders[0].tally(counter).is_some_and(|tally| tally.highest == count - 1)

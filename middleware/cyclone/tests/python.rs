@@ -197,8 +197,6 @@ fn samples_of_ours_reach_a_peer_byte_for_byte() {
     let subscriber = Peer::subscribe(domain_id, "works/valve", "Valve", COUNT);
     until("the peer's reader", || !writer.matched().is_empty());
 
-    // Our side has matched. Give the peer's side time to do so too.
-    std::thread::sleep(Duration::from_millis(500));
     for (i, sample) in samples.iter().enumerate() {
         let mut key = KeyHash::default();
         key.0[0] = (i % 6) as u8;

@@ -265,9 +265,7 @@ fn a_block_that_is_old_in_part_stays_and_is_not_written_again_and_again() {
         rules: vec![Rule { tables: "*".into(), age }],
         ..Retention::default()
     });
-    // Dropping waits until the maintenance thread has finished its run.
-    std::thread::sleep(Duration::from_millis(300));
-    store.drop_table(&TableName::new("none")).unwrap();
+    store.maintain().unwrap();
 
     assert_eq!(file_names(), before);
 }
