@@ -31,8 +31,10 @@ test)
   env/bin/tidewire verify -d run1
   install -r "$here/tests/python/requirements.txt"
   cd "$here/tests/python"
+  # Tests that run at the same time share neither /dev/shm nor a network.
+  workers="4*popen//python='$here/.ci/isolate.sh' '$work/env/bin/python'"
   TIDEWIRE_WHEEL=$wheel TIDEWIRE_BUILT=${CARGO_TARGET_DIR:-$here/target}/demo \
-    timeout --foreground --verbose -k 10 900 "$here/.ci/isolate.sh" "$work/env/bin/pytest" --numprocesses 4 "${@:3}"
+    timeout --foreground --verbose -k 10 900 "$here/.ci/isolate.sh" "$work/env/bin/pytest" --dist load --tx "$workers" "${@:3}"
   ;;
 *)
   echo "usage: deploy/wheel.sh build|test FOLDER" >&2

@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import socket
 import sys
 
 import pytest
@@ -39,6 +40,15 @@ def domain(monkeypatch, tmp_path):
 def bus():
     with tidewire.Participant(name="test") as participant:
         yield participant
+
+
+@pytest.fixture
+def port():
+    """A TCP port that a server can listen on. The kernel offers it to no other socket during the test."""
+    with socket.socket() as reservation:
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        yield reservation.getsockname()[1]
 
 
 @pytest.fixture

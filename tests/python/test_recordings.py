@@ -4,7 +4,6 @@ import http.client
 import http.server
 import json
 import os
-import socket
 import threading
 from pathlib import Path
 
@@ -176,10 +175,9 @@ def test_sequences_are_text_or_lists(bus):
     assert duckdb.sql("SELECT name[2], list_sum(position) FROM 'arm.parquet'").fetchall() == [("knee", 0.75)]
 
 
-def test_a_server_is_opened_like_a_folder(recording, start):
+def test_a_server_is_opened_like_a_folder(recording, start, port):
     token = json.loads(run("tidewire", "--json", "token", "add", "-d", "run", "reader", "--read").stdout)["token"]
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        place = f"127.0.0.1:{probe.getsockname()[1]}"
+    place = f"127.0.0.1:{port}"
     with pytest.raises(tidewire.RecordingError, match=place):
         tidewire.open(f"http://{place}")
     start("tidewire", "serve", "-d", "run", "--http", place)
