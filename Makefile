@@ -52,7 +52,7 @@ lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences,
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/scripts
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/differential
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/guides
-	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../bench/src/python/*.py ../../examples/*/*.py
+	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../src/kinds/*.py ../bench/src/python/*.py ../../examples/*/*.py
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict ../bench/src/sql/*.py
 	$(TIDEWIRE_VENV)/bin/kubernetes-validate --strict --quiet deploy/kubernetes/*.yaml
 	deploy/kubernetes/groups.sh 3 >"$(CARGO_TARGET_DIR)/groups.yaml"

@@ -74,14 +74,7 @@ pub type Interpreter = fn(&NodeSpec, &Stop, &Counts) -> anyhow::Result<()>;
 static INTERPRETER: OnceLock<Option<Interpreter>> = OnceLock::new();
 
 /// Runs a command line in the package. Nothing is imported from the folder that it is started in.
-const BOOTSTRAP: &str = "\
-import sys
-sys.path[:] = filter(None, sys.path)
-try:
-    from tidewire.__main__ import main
-except ImportError as error:
-    sys.exit(f'error: {sys.executable} has no package tidewire ({error})\\n  try: pip install tidewire, or name another interpreter in the parameter `python`')
-sys.exit(main())";
+const BOOTSTRAP: &str = include_str!("python_bootstrap.py");
 
 fn check(params: &Value) -> anyhow::Result<()> {
     let params: Params = params::from_json(params)?;
