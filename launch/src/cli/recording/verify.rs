@@ -11,7 +11,7 @@ use tidewire_store::{Problem, StoreReader, VerifyReport};
 use tidewire_tiers::TIERS;
 
 use super::tables;
-use crate::base::output::{self, GREEN, RED, count, paint};
+use crate::base::output::{self, GREEN, RED, paint};
 use crate::base::{AlreadyReported, Progress};
 use crate::cli::folder::Folder;
 
@@ -79,16 +79,16 @@ fn print_text(report: &VerifyReport, rows: u64) {
     }
     let verdict = match report.problems.len() {
         0 => paint(GREEN, "no damage"),
-        n => paint(RED, &format!("{n} problem(s)")),
+        n => paint(RED, &output::number(n as u64, "problem")),
     };
     output::say(&format!(
-        "{verdict}: {} and {} in {} blocks of {} files and {} shards, and {} journal segments",
+        "{verdict}: {} and {} in {} of {}, and {}",
         output::number(report.samples(), "sample"),
         output::number(rows, "row"),
-        count(report.blocks),
-        report.files,
-        report.shards,
-        report.segments,
+        output::number(report.blocks, "block"),
+        // Each LMDB environment of format 1 has one file of data.
+        output::number(report.files + report.shards, "file"),
+        output::number(report.segments, "journal segment"),
     ));
 }
 
