@@ -1,4 +1,4 @@
-# A tag such as v0.1.0 builds the packages and the wheels, runs their demo, and publishes them.
+# The tag vVERSION builds the packages and the wheels, runs their demo, and publishes them.
 # Started by hand, it builds and runs them only.
 name: release
 
