@@ -81,7 +81,12 @@ tutorial() {
 
 # The profile `demo` differs from cargo's default in its symbols alone, and has the dependencies built.
 installed() {
-  cargo install --quiet --locked --git "$url" --profile demo --root "$work/installed" tidewire
+  # Cargo assumes that sources from git never change, and would reuse our crates from any earlier build of the checkout. It keys
+  # builds by the wrapper's path, so each commit gets a wrapper that does nothing.
+  local wrapper
+  wrapper=$CARGO_TARGET_DIR/installed-rustc-$(git rev-parse --short HEAD)
+  printf '#!/bin/sh\nexec "$@"\n' | install -D /dev/stdin "$wrapper"
+  RUSTC_WORKSPACE_WRAPPER=$wrapper cargo install --quiet --locked --git "$url" --profile demo --root "$work/installed" tidewire
   no_assertions "$work/installed/bin/tidewire"
   demo installed/bin/tidewire
 }
