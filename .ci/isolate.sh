@@ -1,8 +1,10 @@
 #!/bin/sh
 # Runs a command with a /dev/shm and a network of its own: loopback and one unconnected link. Parallel tests then cannot interfere,
 # and no multicast leaves the machine. Where that is not permitted, the command runs without isolation.
+# Otherwise TEST_IS_ISOLATED is set, and the command may change mounts.
 #   .ci/isolate.sh COMMAND...
 unshare --net --mount true 2>/dev/null || exec "$@"
+export TEST_IS_ISOLATED=1
 # From domain 102 on, the ports of DDS lie in the range of ephemeral ports, where another socket could take one by chance.
 exec unshare --net --mount sh -c 'for domain in $(seq 101 214); do
   ports=${ports:+$ports,}$((7400 + 250 * domain))-$((7400 + 250 * domain + 139))

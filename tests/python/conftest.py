@@ -3,6 +3,7 @@
 import itertools
 import os
 import socket
+import subprocess
 import sys
 
 import pytest
@@ -34,6 +35,18 @@ def domain(monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", f"{os.path.dirname(sys.executable)}:/usr/bin:/bin")
     monkeypatch.chdir(tmp_path)
     return number
+
+
+@pytest.fixture(autouse=True)
+def shared_memory():
+    """Under `.ci/isolate.sh`, each test has an empty /dev/shm, whatever the tests before it have left."""
+    if not os.environ.get("TEST_IS_ISOLATED"):
+        yield
+        return
+    subprocess.run(["mount", "--types", "tmpfs", "tmpfs", "/dev/shm"], check=True)
+    yield
+    # A participant that is not yet collected may still map a segment.
+    subprocess.run(["umount", "--lazy", "/dev/shm"], check=True)
 
 
 @pytest.fixture
