@@ -46,12 +46,13 @@ impl WrittenName {
     /// so callers need a fallback.
     #[inline]
     pub fn is_prefix_of(&self, input: &[u8]) -> bool {
-        let len = self.len;
-        let first_word = read_word(input);
-        let last_word = input.get(len.saturating_sub(WORD_BYTES)..).and_then(read_word);
+        let Some(padded) = input.get(..self.len.max(WORD_BYTES)) else { return false };
+        let last_word_start = padded.len() - WORD_BYTES;
+        let first_word = read_word(padded);
+        let last_word = read_word(&padded[last_word_start..]);
         first_word.is_some_and(|word| word & self.mask == self.first_word)
             && last_word.is_some_and(|word| word & self.mask == self.last_word)
-            && (len <= 2 * WORD_BYTES || input[WORD_BYTES..len - WORD_BYTES] == *self.middle)
+            && (self.middle.is_empty() || padded[WORD_BYTES..last_word_start] == *self.middle)
     }
 }
 
@@ -59,4 +60,26 @@ impl WrittenName {
 #[inline]
 pub fn read_word(bytes: &[u8]) -> Option<u64> {
     bytes.first_chunk().map(|chunk| u64::from_le_bytes(*chunk))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_byte_of_a_name_is_compared_and_no_other() {
+        let text = b"abcdefghijklmnopqrstuvwxyz";
+        for len in 1..=text.len() {
+            let name = WrittenName::new(&text[..len]);
+            for changed in 0..text.len() {
+                let mut input = *text;
+                input[changed] = b'_';
+                assert_eq!(name.is_prefix_of(&input), changed >= len, "byte {changed} of {len}");
+            }
+            for cut in 0..=text.len() {
+                let is_long_enough = cut >= len && cut >= WORD_BYTES;
+                assert_eq!(name.is_prefix_of(&text[..cut]), is_long_enough, "{cut} for {len}");
+            }
+        }
+    }
 }

@@ -6,7 +6,7 @@
 //! [`float`] (line protocol) and [`json`] (also used for CSV) each have three tiers, which all
 //! round correctly:
 //!
-//! 1. the function itself reads unsigned numbers with up to seven digits on each side of the point;
+//! 1. inlined code reads unsigned numbers with up to seven digits on each side of the point;
 //! 2. `long_…` reads a sign and up to 19 digits, also near the end of the input;
 //! 3. `library_…` hands the rest, such as exponents, to the standard library or to `serde_json`.
 
@@ -94,7 +94,8 @@ struct ShortDigits {
 fn short_digits(bytes: &[u8], offset: usize) -> Option<ShortDigits> {
     let chunk = read_word(bytes.get(offset..)?)?;
     let (values, digits) = digit_values(chunk);
-    if !matches!(digits, 1..=7) {
+    // Zero wraps around, so one comparison checks both bounds.
+    if digits.wrapping_sub(1) >= 7 {
         return None;
     }
     // The shift drops the bytes after the digits, and pads with leading zeros.
@@ -106,32 +107,29 @@ fn short_digits(bytes: &[u8], offset: usize) -> Option<ShortDigits> {
 /// if there is no valid float.
 #[inline]
 pub fn float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
-    let Some(ShortDigits { number, digits, next }) = short_digits(bytes, start) else {
-        return long_float(bytes, start);
-    };
+    short_float(bytes, start).or_else(|| long_float(bytes, start))
+}
+
+/// The first tier of [`float`].
+#[inline(always)]
+fn short_float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
+    let ShortDigits { number, digits, next } = short_digits(bytes, start)?;
     let end = start + digits;
     if next != b'.' {
-        return if ends_value(next) {
-            Some((number as f64, end, next))
-        } else {
-            library_float(bytes, start)
-        };
+        return ends_value(next).then_some((number as f64, end, next));
     }
 
-    match short_digits(bytes, end + 1) {
-        Some(fraction) if ends_value(fraction.next) => {
-            Some((with_fraction(number, &fraction), end + 1 + fraction.digits, fraction.next))
-        }
-        _ => long_float(bytes, start),
-    }
+    let fraction = short_digits(bytes, end + 1).filter(|fraction| ends_value(fraction.next))?;
+    Some((with_fraction(number, &fraction), end + 1 + fraction.digits, fraction.next))
 }
 
 /// Returns `whole.fraction`, where each part has at most seven digits.
 #[inline(always)]
 fn with_fraction(whole: u64, fraction: &ShortDigits) -> f64 {
+    // x86-64 converts a signed integer in one instruction, and an unsigned one in six.
+    let mantissa = (whole * POWERS_OF_TEN[fraction.digits] + fraction.number) as i64;
     // Both operands of the division are exact, so the quotient is correctly rounded.
-    let mantissa = (whole * POWERS_OF_TEN[fraction.digits] + fraction.number) as f64;
-    mantissa / FLOAT_POWERS_OF_TEN[fraction.digits]
+    mantissa as f64 / FLOAT_POWERS_OF_TEN[fraction.digits]
 }
 
 /// The second tier of [`float`].
@@ -364,13 +362,13 @@ mod tests {
             texts.push(f64::from_bits(rng.random::<u64>() & !(1 << 62)).to_string());
         }
         for text in texts {
-            let line = format!("x={text},");
-            let (number, end, _) = float(line.as_bytes(), 2).unwrap_or_else(|| panic!("{text}"));
-            assert_eq!(
-                (number.to_bits(), end),
-                (text.parse::<f64>().unwrap().to_bits(), line.len() - 1),
-                "{text}"
-            );
+            let expected = (text.parse::<f64>().unwrap().to_bits(), 2 + text.len(), b',');
+            // The first tier reads whole words, so it needs more bytes after the number.
+            for line in [format!("x={text},"), format!("x={text},another=1")] {
+                let found = float(line.as_bytes(), 2);
+                let found = found.map(|(number, end, next)| (number.to_bits(), end, next));
+                assert_eq!(found, Some(expected), "{line}");
+            }
         }
         for text in
             ["", "-", ".", "inf", "nan", "1e999", "1i", "1 ", "0x1", "1_0", "--1", "1.2.3", "é"]
