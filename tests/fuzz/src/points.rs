@@ -43,7 +43,9 @@ pub fn json(data: &[u8]) {
     let read = bounded(data.len(), || points::read(data, &mut batch, &Target::default()));
     match read {
         Ok(count) => {
-            let document: Json = serde_json::from_slice(data).expect("it was read");
+            // RFC 8259 lets a parser ignore a byte order mark. Ours does, unlike `serde_json`.
+            let text = data.strip_prefix("\u{feff}".as_bytes()).unwrap_or(data);
+            let document: Json = serde_json::from_slice(text).expect("it was read");
             assert_eq!(count, document.as_array().map_or(1, Vec::len));
             assert_eq!(batch.len(), count);
             batch.into_runs();
