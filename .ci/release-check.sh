@@ -11,7 +11,7 @@ source .ci/stage.sh
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/tidewire
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target}
 # The commits of all releases, oldest first.
-RELEASES=(8d7e5378 fb62abe6)
+RELEASES=(8d7e5378 fb62abe6 5ba8924c)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git clone --quiet --bare "$here" "$work/tidewire.git"
@@ -169,10 +169,22 @@ upgrade() {
 released_tests() {
   # All releases share one clone, so that today's crates are compiled once.
   git clone --quiet "$url" "$work/clone"
+  git -C "$work/clone" worktree add --quiet --detach "$work/prepared"
+  for release in "${RELEASES[@]}"; do
+    prepare_tree "$release"
+    prepared_tree=$(git -C "$work/prepared" write-tree)
+    tests_of_release "$release"
+  done
+}
+
+# Stages today's crates in the folders that they had in a release, because its tests find each other's files by relative paths.
+prepare_tree() {
+  local release=$1
   (
-    cd "$work/clone"
-    # The old tests find each other's files by relative paths.
+    cd "$work/prepared"
+    git reset --quiet --hard
     grep -v '^#' tests/api/moved-crates.txt | while read -r old_folder folder; do
+      git rev-parse --quiet --verify "$release:$old_folder/Cargo.toml" >/dev/null || continue
       git mv "$folder" "$old_folder"
       sed -i "s|\"$folder\"|\"$old_folder\"|" Cargo.toml
     done
@@ -181,10 +193,6 @@ released_tests() {
     echo "# For the tests of releases." >>.ci/test-rustc.sh
     git add --all
   )
-  prepared_tree=$(git -C "$work/clone" write-tree)
-  for release in "${RELEASES[@]}"; do
-    tests_of_release "$release"
-  done
 }
 
 # The libraries' integration tests and the examples of a release compile unchanged against today's crates. The tests pass, but for
