@@ -2,7 +2,8 @@
 """Runs the task that opens a page of the manual, and checks the output that the page shows.
 
 The task is the `sh` blocks before the first `## ` heading. They run in one `bash -e`, in an empty
-folder, with `tidewire` on PATH and the checkout in $TIDEWIRE_SRC. A task must stop what it starts.
+folder, with the checkout in $TIDEWIRE_SRC. PATH begins with the folder of `tidewire`, which must
+also have `tidewire-edge` if the page uses that. A task must stop what it starts.
 
 A `text` block that follows an `sh` block shows its output. Each shown line must appear in what the
 task prints from that block on. Runs of white space count as one space, and `…` matches any text.

@@ -56,13 +56,25 @@ pub fn root() -> &'static Path {
 /// # Panics
 /// It was not built: `.ci/test.sh` does that.
 pub fn binary() -> PathBuf {
+    built_program("tidewire")
+}
+
+/// The `tidewire-edge` binary of this build.
+///
+/// # Panics
+/// It was not built: `.ci/test.sh` does that.
+pub fn edge_binary() -> PathBuf {
+    built_program("tidewire-edge")
+}
+
+fn built_program(name: &str) -> PathBuf {
     let mut path = std::env::current_exe().expect("a test knows its own path");
-    // target/<profile>/deps/<test> -> target/<profile>/tidewire
+    // target/<profile>/deps/<test> -> target/<profile>/<name>
     path.pop();
     if path.ends_with("deps") {
         path.pop();
     }
-    path.push("tidewire");
+    path.push(name);
     assert!(path.exists(), "{} is missing; run the tests with .ci/test.sh", path.display());
     path
 }

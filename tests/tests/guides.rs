@@ -97,6 +97,18 @@ guides! {
     upgrade,
 }
 
+/// The trial is a `bash` block, because `ros::fleet` runs the guide's `sh` blocks on real robots.
+#[test]
+fn the_trial_of_the_fleet_guide_works_as_typed() {
+    let guide = std::fs::read_to_string(root().join("docs/guides/fleet.md")).unwrap();
+    assert!(guide.contains("```bash\n"), "the guide has a trial");
+    let folder = tempfile::tempdir().unwrap();
+    let page = folder.path().join("fleet.md");
+    std::fs::write(&page, guide.replace("```bash\n", "```sh\n")).unwrap();
+
+    run_page(page.to_str().unwrap(), &["--until", "## Start the office and the robots"]);
+}
+
 #[test]
 fn every_guide_has_a_test() {
     let tested: BTreeSet<String> = GUIDES.iter().copied().map(file_name).collect();

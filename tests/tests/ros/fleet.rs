@@ -1,18 +1,19 @@
 //! `docs/guides/fleet.md`, as typed: three rclpy robots and their office, each in a network
-//! namespace.
+//! namespace. The office has `tidewire`, and the robots have only `tidewire-edge`.
 //!
 //! The one test runs the guide's `sh` blocks in order. Between them it cuts the links, breaks a
 //! motor, and checks what the office has recorded and what the robots have received.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ffi::OsStr;
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidewire_tests::{
-    Child, CommandOutput, Impairment, Mesh, Namespace, Peer, TIMEOUT, binary, root, scratch, until,
-    wait_for,
+    Child, CommandOutput, Impairment, Mesh, Namespace, Peer, TIMEOUT, binary, edge_binary, root,
+    scratch, until, wait_for,
 };
 
 use super::request;
@@ -60,20 +61,25 @@ impl Guide {
     }
 }
 
-/// A computer with its own network, working directory and shared memory.
+/// A computer with its own network, programs, working directory and shared memory.
 struct Host<'a> {
     network: &'a Namespace,
+    programs: TempDir,
     home: TempDir,
     shared_memory: TempDir,
 }
 
 impl<'a> Host<'a> {
-    fn new(network: &'a Namespace) -> Self {
-        Self { network, home: scratch(), shared_memory: tempfile::tempdir_in("/dev/shm").unwrap() }
+    fn new(network: &'a Namespace, installed: &Path) -> Self {
+        let programs = scratch();
+        let link = programs.path().join(installed.file_name().unwrap());
+        std::os::unix::fs::symlink(installed, link).unwrap();
+        let shared_memory = tempfile::tempdir_in("/dev/shm").unwrap();
+        Self { network, programs, home: scratch(), shared_memory }
     }
 
     fn command(&self, program: impl AsRef<OsStr>) -> Command {
-        let folder = binary().parent().unwrap().display().to_string();
+        let folder = self.programs.path().display();
         let mut command = self.network.command(program);
         command.current_dir(&self.home);
         command.env("PATH", format!("{folder}:{}", std::env::var("PATH").unwrap()));
@@ -134,7 +140,7 @@ struct Robot<'a> {
 impl<'a> Robot<'a> {
     fn start(index: usize, mesh: &'a Mesh, office: &Host<'_>, up: &str) -> Self {
         let name = ROBOT_NAMES[index];
-        let host = Host::new(&mesh.hosts[OFFICE + 1 + index]);
+        let host = Host::new(&mesh.hosts[OFFICE + 1 + index], &edge_binary());
         let file = "fleet-robot.yaml";
         std::fs::copy(office.home.path().join(file), host.home.path().join(file)).unwrap();
         let launcher = host.start(&up.replace(ROBOT_NAMES[0], name));
@@ -213,6 +219,8 @@ fn survive_an_outage(mesh: &Mesh, office: &Host<'_>, robots: &[Robot<'_>]) {
         // It counts a message after it has published it.
         assert!(robot.recorded(office) <= sent + 1, "the link of {} is cut", robot.name);
     }
+    let status = robots[0].host.run("tidewire-edge bridge status robot/bridge");
+    assert!(status.out.contains("office"), "{status}");
 
     cut_links(mesh, false);
     await_recording(office, robots, 0);
@@ -337,12 +345,12 @@ fn assert_robots_got_only_their_own_statuses(robots: &[Robot<'_>]) {
 fn the_fleet_guide_works_as_typed() {
     let Some(mesh) = Mesh::of(1 + ROBOT_NAMES.len(), Impairment::default()) else { return };
     let mut guide = Guide::read();
-    let office = Host::new(&mesh.hosts[OFFICE]);
+    let office = Host::new(&mesh.hosts[OFFICE], &binary());
 
     // Start the fleet. Only the office's bridge listens to the network.
     office.run(&guide.next("office", "init fleet"));
     let office_launcher = office.start(&guide.next("office", "up fleet-office.yaml"));
-    let up = guide.next("each robot", "up fleet-robot.yaml");
+    let up = guide.next("each robot", "tidewire-edge up fleet-robot.yaml");
     let robots = [0, 1, 2].map(|index| Robot::start(index, &mesh, &office, &up));
     for robot in &robots {
         robot.node.event("report", 2 * TIMEOUT);
