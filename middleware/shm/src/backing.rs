@@ -12,7 +12,7 @@ use rustix::io::Errno;
 
 use crate::directory::DEV_SHM;
 use crate::error::ShmError;
-use crate::map::PAGE_BYTES;
+use crate::map::page_bytes;
 
 /// What iceoryx2 writes for a new publisher or subscriber: the service's port list and a segment
 /// header.
@@ -60,7 +60,8 @@ pub(crate) fn check_space(topic: &str, connections: usize) -> Result<(), ShmErro
 /// Since Linux 5.14, `MADV_POPULATE_WRITE` does the same in one call.
 #[cold]
 pub(crate) fn back_pages(start: usize, end: usize) -> bool {
-    (page_start(start)..end).step_by(PAGE_BYTES).all(back_page)
+    let page_bytes = page_bytes();
+    (page_start(start, page_bytes)..end).step_by(page_bytes).all(back_page)
 }
 
 /// Has the kernel add zero to the first word of a page. Where the same write from user space would
@@ -78,8 +79,8 @@ fn back_page(page: usize) -> bool {
     result >= 0 || std::io::Error::last_os_error().raw_os_error() != Some(libc::EFAULT)
 }
 
-fn page_start(address: usize) -> usize {
-    address & !(PAGE_BYTES - 1)
+fn page_start(address: usize, page_bytes: usize) -> usize {
+    address & !(page_bytes - 1)
 }
 
 /// Frees the whole pages of a shared mapping between two addresses, in all processes. Locked pages
@@ -88,8 +89,16 @@ fn page_start(address: usize) -> usize {
 /// # Safety
 /// No process may use these bytes until they are [backed](back_pages) again.
 pub(crate) unsafe fn release_pages(start: usize, end: usize) {
-    let start = start.next_multiple_of(PAGE_BYTES);
-    let end = page_start(end);
+    // SAFETY: the caller guarantees it.
+    unsafe { release_pages_of(page_bytes(), start, end) }
+}
+
+/// # Safety
+/// As for [`release_pages`], and `page_bytes` is a multiple of the kernel's page size.
+unsafe fn release_pages_of(page_bytes: usize, start: usize, end: usize) {
+    let start = start.next_multiple_of(page_bytes);
+    // IMPORTANT: the kernel rounds the length up to whole pages, which would zero the next chunk.
+    let end = page_start(end, page_bytes);
     if start < end {
         // SAFETY: the caller guarantees that the bytes are unused. If the call fails, the memory is
         // kept.
@@ -99,6 +108,7 @@ pub(crate) unsafe fn release_pages(start: usize, end: usize) {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::FileExt;
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use super::*;
@@ -113,21 +123,43 @@ mod tests {
     #[test]
     fn pages_are_there_before_they_are_written_and_keep_what_they_hold() {
         let file = tempfile::tempfile_in("/dev/shm").unwrap();
-        let size =
-            |pages: usize| rustix::fs::ftruncate(&file, (pages * PAGE_BYTES) as u64).unwrap();
+        let page = page_bytes();
+        let size = |pages: usize| rustix::fs::ftruncate(&file, (pages * page) as u64).unwrap();
         let used = || rustix::fs::fstat(&file).unwrap().st_blocks as usize * 512;
         size(8);
-        let map = Mapping::new(&file, Path::new("test"), 8 * PAGE_BYTES).unwrap();
+        let map = Mapping::new(&file, Path::new("test"), 8 * page).unwrap();
         let word = &map.get::<Word>().0;
         word.store(7, Ordering::Relaxed);
-        assert_eq!(used(), PAGE_BYTES);
+        assert_eq!(used(), page);
         let start = std::ptr::from_ref(word) as usize;
-        assert!(back_pages(start + 5, start + 2 * PAGE_BYTES + 1));
-        assert_eq!((used(), word.load(Ordering::Relaxed)), (3 * PAGE_BYTES, 7));
-        back_file(&file, Path::new("test"), 4 * PAGE_BYTES, PAGE_BYTES).unwrap();
-        assert_eq!(used(), 4 * PAGE_BYTES);
+        assert!(back_pages(start + 5, start + 2 * page + 1));
+        assert_eq!((used(), word.load(Ordering::Relaxed)), (3 * page, 7));
+        back_file(&file, Path::new("test"), 4 * page, page).unwrap();
+        assert_eq!(used(), 4 * page);
         // A write there would raise SIGBUS.
         size(2);
-        assert!(!back_pages(start, start + 3 * PAGE_BYTES));
+        assert!(!back_pages(start, start + 3 * page));
+    }
+
+    /// Larger pages than the kernel's are simulated: each is a run of its pages.
+    #[test]
+    fn a_release_spares_the_pages_that_a_chunk_shares_with_its_neighbours() {
+        for page in [page_bytes(), 4 * page_bytes(), 16 * page_bytes()] {
+            let file = tempfile::tempfile_in("/dev/shm").unwrap();
+            let mut bytes = vec![1; 6 * page];
+            file.write_all_at(&bytes, 0).unwrap();
+            let map = Mapping::new(&file, Path::new("test"), bytes.len()).unwrap();
+            let base = std::ptr::from_ref(map.get::<Word>()) as usize;
+            let first_page = base.next_multiple_of(page);
+
+            // SAFETY: nothing refers to the bytes of the mapping.
+            unsafe { release_pages_of(page, first_page + 1, first_page + 4 * page - 1) };
+
+            file.read_exact_at(&mut bytes, 0).unwrap();
+            let start = bytes.iter().position(|byte| *byte == 0).unwrap();
+            let end = bytes.iter().rposition(|byte| *byte == 0).unwrap() + 1;
+            let whole_pages = first_page + page..first_page + 3 * page;
+            assert_eq!(base + start..base + end, whole_pages, "pages of {page} bytes");
+        }
     }
 }

@@ -25,7 +25,7 @@ use crate::backing::back_file;
 use crate::directory::{DEV_SHM, readable_entries};
 use crate::error::ShmError;
 use crate::hash::{fnv128, prefix_from_hex};
-use crate::map::{Mapping, PAGE_BYTES, SharedLayout};
+use crate::map::{MIN_PAGE_BYTES, Mapping, SharedLayout};
 
 /// A generation that is never reached. A cache starts with it, so that its first use fills it.
 pub(crate) const NO_GENERATION: u64 = u64::MAX;
@@ -230,7 +230,7 @@ fn try_enter(dir: &Path, iceoryx_prefix: &str) -> Result<Option<EnteredDomain>, 
 
 /// Sizes the control file and writes its version. The caller holds the exclusive lock.
 fn initialize_control_file(file: &File, path: &Path) -> Result<(), ShmError> {
-    rustix::fs::ftruncate(file, PAGE_BYTES as u64)
+    rustix::fs::ftruncate(file, MIN_PAGE_BYTES as u64)
         .map_err(|error| ShmError::io("size", path, error))?;
     back_file(file, path, 0, size_of::<ControlFile>())?;
     let map = Mapping::new(file, path, size_of::<ControlFile>())?;

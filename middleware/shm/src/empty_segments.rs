@@ -12,10 +12,10 @@ use std::path::Path;
 use rustix::fs::{FallocateFlags, OFlags, fallocate};
 
 use crate::directory::readable_entries;
-use crate::map::PAGE_BYTES;
+use crate::map::MIN_PAGE_BYTES;
 
 /// Everything that iceoryx2 reads before it checks its timeout is in the first page.
-const REPAIRED_BYTES: u64 = PAGE_BYTES as u64;
+const REPAIRED_BYTES: u64 = MIN_PAGE_BYTES as u64;
 
 /// Gives a page to each empty segment in `dir` whose name begins with `prefix`.
 pub(crate) fn grow(dir: &Path, prefix: &[u8]) {

@@ -11,8 +11,15 @@ use rustix::mm::{MapFlags, ProtFlags};
 
 use crate::error::ShmError;
 
-/// The page size that this crate assumes. Every mapping is aligned to at least this.
-pub(crate) const PAGE_BYTES: usize = 4096;
+/// No kernel has smaller pages, so every mapping is aligned to at least this.
+pub(crate) const MIN_PAGE_BYTES: usize = 4096;
+
+/// The size of the running kernel's pages. On aarch64 it may be 4, 16 or 64 KiB.
+pub(crate) fn page_bytes() -> usize {
+    // SAFETY: the call has no preconditions.
+    let bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+    usize::try_from(bytes).expect("Linux always knows its page size")
+}
 
 /// A shared, writable mapping of the first `len` bytes of a file.
 pub(crate) struct Mapping {
@@ -61,7 +68,7 @@ impl Mapping {
 
     /// The `T` at the start of the mapping.
     pub(crate) fn get<T: SharedLayout>(&self) -> &T {
-        assert!(size_of::<T>() <= self.len && align_of::<T>() <= PAGE_BYTES);
+        assert!(size_of::<T>() <= self.len && align_of::<T>() <= MIN_PAGE_BYTES);
         // SAFETY: inside the mapping and aligned (mappings start on a page); `SharedLayout`
         // promises that any bits are a valid `T` and that what others write concurrently is atomic.
         unsafe { self.start.cast::<T>().as_ref() }
@@ -69,7 +76,7 @@ impl Mapping {
 
     /// Writes `value` at the start, before the file is published to others.
     pub(crate) fn init<T: SharedLayout>(&mut self, value: T) {
-        assert!(size_of::<T>() <= self.len && align_of::<T>() <= PAGE_BYTES);
+        assert!(size_of::<T>() <= self.len && align_of::<T>() <= MIN_PAGE_BYTES);
         // SAFETY: inside the mapping and aligned. `&mut self` and the unpublished file rule out any
         // other access.
         unsafe { self.start.cast::<T>().write(value) }
