@@ -56,11 +56,13 @@ fn grown_index_bytes(disturb: impl FnOnce(&Path)) -> u64 {
 
 #[test]
 fn a_reader_that_was_killed_does_not_keep_old_pages() {
-    const PAGE_BYTES: u64 = 4096;
+    // LMDB's pages are those of the kernel.
+    // SAFETY: the call has no preconditions.
+    let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as u64;
     let program = ChildProgram::new(read_until_killed);
 
     let alone = grown_index_bytes(|_| {});
     let beside = grown_index_bytes(|index| kill_while_reading(&program, index));
 
-    assert!(beside <= alone + 8 * PAGE_BYTES, "{beside} bytes, and {alone} without the reader");
+    assert!(beside <= alone + 8 * page_bytes, "{beside} bytes, and {alone} without the reader");
 }

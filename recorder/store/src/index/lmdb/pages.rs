@@ -175,7 +175,8 @@ impl PageFile {
 
         let file = File::open(path)?;
         // Without the first page the page size is unknown, so try the usual sizes for the second.
-        for offset in [0, 4096, 16384, 65536] {
+        // LMDB takes the kernel's page size, but at most 32 KiB.
+        for offset in [0, 4 << 10, 16 << 10, 32 << 10, 64 << 10] {
             if let Some(meta) = intact_meta_page(&file, offset)?
                 && (offset == 0 || offset == meta.page_size as u64)
             {
@@ -537,4 +538,28 @@ fn read_meta_page(file: &File, offset: u64) -> Result<Meta, PageError> {
 
 fn u16_at(bytes: &[u8], offset: usize) -> u16 {
     u16::from_le_bytes([bytes[offset], bytes[offset + 1]])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_second_meta_page_is_found_whatever_kernel_wrote_the_file() {
+        for page_size in [4usize << 10, 16 << 10, 32 << 10] {
+            let mut bytes = vec![0; 2 * page_size];
+            let mut put = |offset: usize, value: &[u8]| {
+                bytes[page_size + offset..][..value.len()].copy_from_slice(value);
+            };
+            put(page_field::FLAGS, &META.to_le_bytes());
+            put(PAGE_HEADER_BYTES + meta_field::MAGIC, &MAGIC.to_le_bytes());
+            put(PAGE_HEADER_BYTES + meta_field::VERSION, &DATA_VERSION.to_le_bytes());
+            put(PAGE_HEADER_BYTES + meta_field::PAGE_SIZE, &(page_size as u32).to_le_bytes());
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, bytes).unwrap();
+
+            let opened = PageFile::past_damage(file.path()).ok();
+            assert_eq!(opened.map(|file| file.meta.page_size), Some(page_size));
+        }
+    }
 }
