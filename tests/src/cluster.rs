@@ -22,7 +22,11 @@ use crate::{
 pub const SECRET: &str = "of the tests";
 
 /// libfaketime, which offsets a program's clock by the amount given in a file.
-pub const FAKETIME_LIBRARY: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
+pub const FAKETIME_LIBRARY: &str = if cfg!(target_arch = "aarch64") {
+    "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1"
+} else {
+    "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1"
+};
 
 /// Runs a command that connects to the cluster.
 pub fn with_secret(args: &[&str]) -> CommandOutput {

@@ -295,7 +295,7 @@ impl ReaderMatch {
 }
 
 #[cfg(test)]
-#[cfg(all(target_arch = "x86_64", target_os = "linux"))]
+#[cfg(all(any(target_arch = "x86_64", target_arch = "aarch64"), target_os = "linux"))]
 mod tests {
     use std::mem::offset_of;
 
@@ -303,10 +303,13 @@ mod tests {
 
     #[test]
     fn the_layouts_are_those_that_a_c_compiler_gives_the_headers() {
+        // A mutex has 48 bytes on aarch64, and 40 on x86-64.
+        let (domain, readers, next_delivered) =
+            if cfg!(target_arch = "aarch64") { (104, 312, 344) } else { (96, 296, 328) };
         assert_eq!(offset_of!(ProxyWriter, lock), 48);
-        assert_eq!(offset_of!(ProxyWriter, domain), 96);
-        assert_eq!(offset_of!(ProxyWriter, readers), 296);
-        assert_eq!(offset_of!(ProxyWriter, next_delivered), 328);
+        assert_eq!(offset_of!(ProxyWriter, domain), domain);
+        assert_eq!(offset_of!(ProxyWriter, readers), readers);
+        assert_eq!(offset_of!(ProxyWriter, next_delivered), next_delivered);
         assert_eq!(offset_of!(ReaderMatch, last_nack_time), 80);
         assert_eq!(offset_of!(ReaderMatch, acknack_event), 128);
     }
