@@ -2,6 +2,8 @@
 # Installs what building or testing needs, and says so before it does.
 #   deploy/setup.sh build    a C compiler, libclang (bindgen reads the system's headers through it)
 #   deploy/setup.sh cyclone  cmake, a C++ compiler and OpenSSL's headers, which building Cyclone DDS needs besides
+#   deploy/setup.sh portable cmake, make and Perl, with which deploy/portable.sh builds Cyclone DDS and OpenSSL
+#   deploy/setup.sh emulator qemu and cpio, with which the release check boots an aarch64 machine
 #   deploy/setup.sh lint     Node.js, the dashboard's build tools, linters for Python in a venv of our own, cargo-deny
 #                            and actionlint
 #   deploy/setup.sh manual   mdBook
@@ -170,6 +172,19 @@ build)
 cyclone)
   install_cyclone
   ;;
+portable)
+  missing=()
+  command -v cmake >/dev/null || missing+=(cmake)
+  command -v make >/dev/null || missing+=(make)
+  perl -MFindBin -MIPC::Cmd -e 1 2>/dev/null || missing+=(perl)
+  [[ ${#missing[@]} -eq 0 ]] || install_packages "${missing[@]}"
+  ;;
+emulator)
+  missing=()
+  command -v qemu-system-aarch64 >/dev/null || missing+=(qemu-system-arm)
+  command -v cpio >/dev/null || missing+=(cpio)
+  [[ ${#missing[@]} -eq 0 ]] || install_packages "${missing[@]}"
+  ;;
 lint)
   install_page
   install_python ruff==0.17.8 mypy==2.5.0 websockets==17.4 kubernetes-validate==1.37.0 numpy==2.4.6 \
@@ -196,8 +211,7 @@ test)
   fetch_model amazon/chronos-bolt-tiny model.safetensors 75068728d376d2bec670379eeef4bfb4d24c0cfe24d957451f8d19b447030a32
   # The Protobuf schema is checked with it.
   command -v protoc >/dev/null || install_packages protobuf-compiler
-  # .ci/release-check.sh makes a .deb and reads its manual pages.
-  command -v dpkg-shlibdeps >/dev/null || install_packages dpkg-dev
+  # .ci/release-check.sh reads the manual pages of the packages.
   command -v man >/dev/null || install_packages man-db
   # It also makes the root of the container.
   [[ -x /usr/sbin/debootstrap ]] || install_packages debootstrap
@@ -250,7 +264,7 @@ test)
   install_python pysparkplug==0.6.1 paho-mqtt==1.6.1
   ;;
 *)
-  say "usage: deploy/setup.sh build|cyclone|lint|manual|wheel|test"
+  say "usage: deploy/setup.sh build|cyclone|portable|emulator|lint|manual|wheel|test"
   exit 2
   ;;
 esac
