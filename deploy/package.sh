@@ -1,70 +1,118 @@
 #!/usr/bin/env bash
-# Packs a built binary and its supporting files into a .deb and a .tar.gz.
-#   deploy/package.sh path/to/tidewire FOLDER
+# Packs `tidewire` or `tidewire-edge` and its supporting files into a .deb and a .tar.gz. The binary may be for x86_64 or aarch64.
+#   deploy/package.sh path/to/binary FOLDER
 set -euo pipefail
-binary=$(realpath "${1:?path of the tidewire binary}")
+binary=$(realpath "${1:?path of the binary}")
 to=${2:?folder for the packages}
 mkdir -p "$to"
 to=$(realpath "$to")
 cd "$(dirname "$0")/.."
 
-version=$("$binary" --version | awk '{print $2}')
-machine=$(uname -m)
-name=tidewire-$version-linux-$machine
+fail() {
+  echo "package.sh: $*" >&2
+  exit 1
+}
+
+case $(readelf --file-header "$binary") in
+*X86-64*) machine=x86_64 architecture=amd64 ;;
+*AArch64*) machine=aarch64 architecture=arm64 ;;
+*) fail "$binary is not a program for x86_64 or aarch64" ;;
+esac
+if [[ $machine == "$(uname -m)" ]]; then
+  run=("$binary") strip=(strip)
+else
+  run=(deploy/emulate.sh "$machine" "$binary") strip=(deploy/portable.sh "$machine" sh -c '"$TARGET_STRIP" "$@"' sh)
+fi
+identity=$("${run[@]}" --version)
+read -r package version _ <<<"$identity"
+case $package in
+tidewire)
+  units=(tidewire-record tidewire-serve)
+  settings=(tidewire tidewire-serve)
+  summary="telemetry middleware for robots, plants and trading gateways"
+  description="Joins a DDS bus and carries, records, queries, watches and replays typed samples."
+  ;;
+tidewire-edge)
+  units=(tidewire-edge)
+  settings=(tidewire-edge)
+  summary="the part of Tidewire that runs on a robot or gateway"
+  description="Joins a DDS bus and records, replays and forwards typed samples."
+  ;;
+*) fail "$binary is not tidewire or tidewire-edge" ;;
+esac
+
+name=$package-$version-linux-$machine
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# The tree below /usr, the same in both packages.
+# The tree below /usr, the same in both packages. Each path has the package's name, so that the two can be installed side by side.
 usr=$work/$name
-install -Dm755 "$binary" "$usr/bin/tidewire"
-strip --strip-all "$usr/bin/tidewire"
-"$binary" man "$usr/share/man/man1" >/dev/null
+install -Dm755 "$binary" "$usr/bin/$package"
+"${strip[@]}" --strip-all "$usr/bin/$package"
+"${run[@]}" man "$usr/share/man/man1" >/dev/null
 gzip -9n "$usr"/share/man/man1/*.1
-complete() { install -d "$(dirname "$usr/share/$2")" && "$binary" completion "$1" >"$usr/share/$2"; }
-complete bash bash-completion/completions/tidewire
-complete zsh zsh/vendor-completions/_tidewire
-complete fish fish/vendor_completions.d/tidewire.fish
-install -Dm644 -t "$usr/share/tidewire/launch" launch/*.yaml launch/launch.schema.json
-install -Dm644 -t "$usr/share/tidewire/launch/models" launch/models/*.twm
-install -Dm644 -t "$usr/share/tidewire/launch/boards/plant" launch/boards/plant/*.yaml
-install -Dm644 -t "$usr/share/tidewire/launch/boards/exchange" launch/boards/exchange/*.yaml
-# launch/skab.yaml finds its types there.
-install -Dm644 -t "$usr/share/tidewire/examples/skab" examples/skab/*.idl
-install -Dm644 -t "$usr/share/doc/tidewire" README.md LICENSE-MIT LICENSE-APACHE
-cp -r docs "$usr/share/doc/tidewire/docs"
-install -Dm644 -t "$usr/lib/systemd/system" deploy/package/*.service
+complete() { install -d "$(dirname "$usr/share/$2")" && "${run[@]}" completion "$1" >"$usr/share/$2"; }
+complete bash "bash-completion/completions/$package"
+complete zsh "zsh/vendor-completions/_$package"
+complete fish "fish/vendor_completions.d/$package.fish"
+install -Dm644 -t "$usr/share/doc/$package" README.md LICENSE-MIT LICENSE-APACHE
+for unit in "${units[@]}"; do
+  install -Dm644 -t "$usr/lib/systemd/system" "deploy/package/$unit.service"
+done
+if [[ $package == tidewire ]]; then
+  install -Dm644 -t "$usr/share/tidewire/launch" launch/*.yaml launch/launch.schema.json
+  install -Dm644 -t "$usr/share/tidewire/launch/models" launch/models/*.twm
+  install -Dm644 -t "$usr/share/tidewire/launch/boards/plant" launch/boards/plant/*.yaml
+  install -Dm644 -t "$usr/share/tidewire/launch/boards/exchange" launch/boards/exchange/*.yaml
+  # launch/skab.yaml finds its types there.
+  install -Dm644 -t "$usr/share/tidewire/examples/skab" examples/skab/*.idl
+  cp -r docs "$usr/share/doc/tidewire/docs"
+fi
 
 tar -C "$work" --owner=0 --group=0 --sort=name -czf "$to/$name.tar.gz" "$name"
 echo "$to/$name.tar.gz"
 
-if ! command -v dpkg-shlibdeps >/dev/null; then
-  echo "package.sh: no dpkg-dev here, so no .deb: apt-get install dpkg-dev" >&2
+if ! command -v dpkg-deb >/dev/null; then
+  echo "package.sh: no dpkg here, so no .deb" >&2
   exit
 fi
 root=$work/deb
-mkdir -p "$root/DEBIAN" "$root/etc/default" "$work/debian"
+mkdir -p "$root/DEBIAN" "$root/etc/default"
 cp -a "$usr" "$root/usr"
-install -m644 deploy/package/tidewire.default "$root/etc/default/tidewire"
+for file in "${settings[@]}"; do
+  install -m644 "deploy/package/$file.default" "$root/etc/default/$file"
+  echo "/etc/default/$file" >>"$root/DEBIAN/conffiles"
+done
 # It may hold the cluster secret.
-install -m600 deploy/package/tidewire-serve.default "$root/etc/default/tidewire-serve"
+[[ $package != tidewire ]] || chmod 600 "$root/etc/default/tidewire-serve"
 install -m755 -t "$root/DEBIAN" deploy/package/postinst deploy/package/prerm
-printf '/etc/default/%s\n' tidewire tidewire-serve >"$root/DEBIAN/conffiles"
-# dpkg-shlibdeps finds the libraries' packages; it wants a source package's control file beside it.
-printf 'Source: tidewire\n' >"$work/debian/control"
-depends=$(cd "$work" && dpkg-shlibdeps -O deb/usr/bin/tidewire 2>/dev/null | sed -n 's/^shlibs:Depends=//p')
-architecture=$(dpkg --print-architecture)
+
+# The dependencies are read from the binary. dpkg-shlibdeps would describe the libraries of this machine instead.
+glibc=$(readelf --version-info "$binary" | grep -oP 'Name: GLIBC_\K[0-9.]+' | sort -V | tail -n 1)
+depends="libc6 (>= $glibc), ca-certificates"
+for library in $(readelf --dynamic "$binary" | grep -oP 'Shared library: \[\K[^]]+'); do
+  case $library in
+  ld-linux* | libc.* | libdl.* | libm.* | libpthread.* | librt.* | libutil.*) ;;
+  libgcc_s.*) depends+=", libgcc-s1 | libgcc1" ;;
+  # The package of libcrypto also has libssl.
+  libcrypto.so.*) depends+=", libssl${library#*.so.}" ;;
+  libssl.*) ;;
+  *) fail "the package of $library is unknown" ;;
+  esac
+done
 cat >"$root/DEBIAN/control" <<CONTROL
-Package: tidewire
+Package: $package
 Version: $version
 Architecture: $architecture
 Maintainer: The Tidewire developers <noreply@tidewire.invalid>
 Installed-Size: $(du -sk "$root/usr" | cut -f1)
-Depends: $depends, ca-certificates
+Depends: $depends
 Section: net
 Priority: optional
-Description: telemetry middleware for robots, plants and trading gateways
- Joins a DDS bus and carries, records, queries, watches and replays typed samples.
+Description: $summary
+ $description
 CONTROL
 # dpkg reads zstd only from Debian 12 on.
-dpkg-deb --root-owner-group -Zxz -z2 -b "$root" "$to/tidewire_${version}_$architecture.deb" >/dev/null
-echo "$to/tidewire_${version}_$architecture.deb"
+deb=$to/${package}_${version}_$architecture.deb
+dpkg-deb --root-owner-group -Zxz -z2 -b "$root" "$deb" >/dev/null
+echo "$deb"

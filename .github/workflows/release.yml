@@ -1,4 +1,4 @@
-# The tag vVERSION builds the packages and the wheels, runs their demo, and publishes them.
+# The tag vVERSION builds the packages, the wheels and the images, runs them, and publishes them.
 # Started by hand, it builds and runs them only.
 name: release
 
@@ -19,32 +19,46 @@ jobs:
           - { machine: aarch64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 180
+    env:
+      MACHINE: ${{ matrix.machine }}
+      CARGO_TARGET_DIR: ${{ github.workspace }}/target
+      RUSTUP_TOOLCHAIN: "1.95"
     steps:
       - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
       - name: The tag is the version
         if: github.ref_type == 'tag'
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - name: Build against glibc 2.28
         run: |
           rustup toolchain install 1.95 --profile minimal
-          docker run --rm -v "$PWD":/src -v "$(rustc +1.95 --print sysroot)":/rust:ro almalinux:8 /src/deploy/portable.sh
-          deploy/package.sh packages/portable/tidewire packages
-          rm -r packages/portable
+          deploy/setup.sh wheel
+          for package in tidewire-edge tidewire; do
+            deploy/portable.sh "$MACHINE" cargo build --locked --profile demo -p $package
+            deploy/package.sh "$CARGO_TARGET_DIR/$MACHINE-unknown-linux-gnu/demo/$package" packages
+          done
+          deploy/portable.sh "$MACHINE" deploy/wheel.sh build packages --compatibility manylinux_2_28
+      - name: Build the image of tidewire-edge
+        run: |
+          docker build -f deploy/Containerfile.edge -t tidewire-edge packages
+          docker run --rm tidewire-edge record -d /data/recording --for 2s
+          docker save tidewire-edge | gzip >"packages/tidewire-edge-image-$MACHINE.tar.gz"
       - name: The wheel fits on PyPI
         run: test "$(stat -c %s packages/tidewire-*.whl)" -lt 100000000
       - name: Demo of the archive and the wheel, on glibc 2.28
         run: |
           docker run --rm --shm-size 1g -v "$PWD/packages":/packages:ro -w /tmp almalinux:8 sh -euc '
-            tar -xzf /packages/*.tar.gz
+            tar -xzf /packages/tidewire-[0-9]*.tar.gz
             tidewire-*/bin/tidewire demo --for 10s view:=false
             dnf install -y python3.11 python3.11-pip
             python3.11 -m pip install uv
             uvx --python python3.11 --from /packages/tidewire-*.whl tidewire demo --for 10s view:=false'
-      - name: Demo of the .deb, on Ubuntu 20.04
+      - name: Both .deb files, side by side on Ubuntu 20.04
         run: |
           docker run --rm --shm-size 1g -v "$PWD/packages":/packages:ro -w /tmp ubuntu:20.04 sh -euc '
             apt-get update
             DEBIAN_FRONTEND=noninteractive apt-get install -y /packages/*.deb
+            tidewire-edge record -d recording --for 2s
             tidewire demo --for 10s view:=false'
       - uses: actions/upload-artifact@v4
         with:
