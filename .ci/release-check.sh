@@ -2,8 +2,11 @@
 # Release-only checks: Tidewire as installed without a checkout, and the long soak tests. `make release-check` installs the
 # prerequisites. Steps that install by git URL use the last commit.
 #   .ci/release-check.sh [STEP...]    of: program installed packages container wheel without_cyclone released upgrade released_tests
-#                                     without_rustdds tutorial soaks [default: all]
-# TIDEWIRE_BINARY names a binary that `container` and `upgrade` take instead of building one. Both need root.
+#                                     without_rustdds tutorial edge_packages edge_container arm arm_16k arm_fleet arm_full soaks
+#                                     [default: all]
+# TIDEWIRE_BINARY names a binary that `container`, `upgrade`, `arm` and `arm_16k` take instead of building one. These variables do
+# the same for the builds of deploy/portable.sh: TIDEWIRE_EDGE_X86_64, TIDEWIRE_EDGE_AARCH64 and TIDEWIRE_AARCH64.
+# docs/guides/testing.md says what each step checks and needs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 here=$PWD
@@ -31,9 +34,30 @@ ready_binary() {
   [[ -n ${TIDEWIRE_BINARY:-} ]] || build
   ready=$(realpath "${TIDEWIRE_BINARY:-$binary}")
 }
+# portable_binary PACKAGE MACHINE: sets $portable to the binary that the variable PACKAGE_MACHINE names, or to one built now.
+portable_binary() {
+  local variable=${1//-/_}_$2
+  variable=${variable^^}
+  [[ -n ${!variable:-} ]] || deploy/portable.sh "$2" cargo build --locked --profile demo -p "$1"
+  portable=$(realpath "${!variable:-$CARGO_TARGET_DIR/$2-unknown-linux-gnu/demo/$1}")
+}
 python=${TIDEWIRE_VENV:-$cache/venv}/bin/python
 # Runs a script of tests/release without a network. Its processes and mounts end with it.
-check() { timeout 30m unshare --net --pid --fork --kill-child --mount-proc "$python" -B "tests/release/$1" "${@:2}"; }
+in_namespaces=(timeout 30m unshare --net --pid --fork --kill-child --mount-proc "$python" -B)
+check() { "${in_namespaces[@]}" "tests/release/$1" "${@:2}"; }
+# Runs a command whose processes can start aarch64 programs, as the launcher does with its nodes. From Linux 6.7 on, a user namespace
+# can have its own table of interpreters, so the rest of the machine is not affected.
+with_aarch64() {
+  local emulator
+  emulator=$(deploy/emulate.sh aarch64)
+  # The first bytes of an ELF file for aarch64, and a mask that leaves out the ABI and the kind of executable.
+  local magic='\x7fELF\x02\x01\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\xb7\x00'
+  local mask='\xff\xff\xff\xff\xff\xff\xff\x00\xff\xff\xff\xff\xff\xff\xff\xff\xfe\xff\xff\xff'
+  unshare --map-root-user --mount sh -ec '
+    mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
+    printf %s "$0" >/proc/sys/fs/binfmt_misc/register
+    exec "$@"' ":aarch64:M::$magic:$mask:$emulator/run:" "$@"
+}
 
 # A program that depends on tidewire-bus by its git URL.
 program() {
@@ -93,10 +117,10 @@ installed() {
 
 packages() {
   build
-  deploy/package.sh "$binary" packages
+  deploy/package.sh "$binary" packages >"$work/packed"
   mkdir "$work/tar" "$work/deb"
-  tar -C "$work/tar" -xzf packages/*.tar.gz
-  dpkg-deb -x packages/*.deb "$work/deb"
+  tar -C "$work/tar" -xzf "$(grep '\.tar\.gz$' "$work/packed")"
+  dpkg-deb -x "$(grep '\.deb$' "$work/packed")" "$work/deb"
   for packed in "$work"/tar/*/bin/tidewire "$work/deb/usr/bin/tidewire"; do
     no_assertions "$packed"
     share=$(dirname "$packed")/../share/tidewire
@@ -113,6 +137,79 @@ container() {
   deploy/package.sh "$ready" "$work/packages"
   unshare --mount "$python" -B tests/release/image.py deploy/Containerfile "$work/packages" "$cache" "$work/image"
   check container.py "$work/image" "$work/pods"
+}
+
+# is_portable MACHINE BINARY: it starts on Ubuntu 20.04, and looks for nothing in the folders of its build.
+is_portable() {
+  local machine=$1 program=$2
+  readelf --dynamic --version-info "$program" >"$work/dynamic"
+  ! grep -E 'RPATH|RUNPATH' "$work/dynamic" || fail "$program looks for libraries in the compiler's folder"
+  ! grep NEEDED "$work/dynamic" | grep -vE '\[(ld-linux.*|lib(c|dl|gcc_s|m|pthread|rt|util))\.so' ||
+    fail "$program needs more than the C library"
+  local glibc
+  glibc=$(grep -oP 'Name: GLIBC_\K[0-9.]+' "$work/dynamic" | sort -V | tail -n 1)
+  printf '%s\n' "$glibc" 2.28 | sort --check=quiet -V || fail "$program needs glibc $glibc"
+  deploy/emulate.sh "$machine" "$program" --version
+  # OpenSSL reads its configuration, certificates and code from these.
+  strings "$program" | grep -E '/(ossl-modules|engines-3|cert\.pem|ct_log_list\.cnf)"?$|OPENSSLDIR: ' >"$work/openssl" ||
+    fail "$program has none of OpenSSL's paths"
+  ! grep -vE '^([A-Z]+: ")?/(etc/ssl|usr/lib)[/"]' "$work/openssl" || fail "the OpenSSL of $program trusts these paths"
+}
+
+edge_packages() {
+  for machine in x86_64 aarch64; do
+    portable_binary tidewire-edge $machine
+    deploy/package.sh "$portable" packages >"$work/packed"
+    local unpacked=$work/edge-$machine
+    dpkg-deb -x "$(grep '\.deb$' "$work/packed")" "$unpacked"
+    tar -C "$unpacked" -xzf "$(grep '\.tar\.gz$' "$work/packed")"
+    diff -r "$unpacked/usr" "$unpacked"/tidewire-edge-*-$machine
+    packed=$unpacked/usr/bin/tidewire-edge
+    size=$(stat -c %s "$packed")
+    echo "tidewire-edge for $machine has $size bytes" >&2
+    ((size <= 45000000)) || fail "that is more than 45 MB"
+    no_assertions "$packed"
+    is_portable $machine "$packed"
+    man --warnings -l "$unpacked/usr/share/man/man1/tidewire-edge-up.1.gz" >/dev/null
+    ! (cd "$unpacked" && find etc usr -type f) | grep -v tidewire-edge || fail "the package tidewire may have these files too"
+  done
+}
+
+edge_container() {
+  portable_binary tidewire-edge x86_64
+  deploy/package.sh "$portable" "$work/packages"
+  unshare --mount "$python" -B tests/release/image.py deploy/Containerfile.edge "$work/packages" "$cache" "$work/edge-image"
+  check edge_container.py "$work/edge-image" "$work/edge-container"
+}
+
+arm() {
+  ready_binary
+  portable_binary tidewire-edge aarch64
+  with_aarch64 "${in_namespaces[@]}" tests/release/arm.py "$ready" "$portable" "$work/arm"
+}
+
+arm_16k() {
+  ready_binary
+  portable_binary tidewire-edge aarch64
+  deploy/setup.sh emulator
+  local emulator kernel=$cache/emulator/kernel
+  emulator=$(deploy/emulate.sh aarch64)
+  # The name of the kernel's package has its version.
+  deploy/unpack-debian.sh "$kernel" trixie arm64 busybox-static '?reverse-depends(?exact-name(linux-image-arm64-16k))'
+  check arm.py "$ready" "$portable" "$work/arm-16k" "$emulator/root" "$kernel"
+}
+
+arm_fleet() {
+  portable_binary tidewire-edge aarch64
+  with_aarch64 env CI=true TIDEWIRE_ROBOT_BINARY="$portable" .ci/test.sh -E 'test(the_fleet_guide_works_as_typed)'
+}
+
+arm_full() {
+  portable_binary tidewire aarch64
+  is_portable aarch64 "$portable"
+  echo 'answers value=42i 1767225600000000000' >"$work/answers.lp"
+  deploy/emulate.sh aarch64 "$portable" import -d "$work/answers" "$work/answers.lp"
+  deploy/emulate.sh aarch64 "$portable" query -d "$work/answers" --format csv 'SELECT max(value) FROM answers' | grep -x 42
 }
 
 wheel() {
@@ -231,7 +328,8 @@ soaks() {
   .ci/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" day
 }
 
-(($#)) || set -- program without_rustdds tutorial installed packages container wheel without_cyclone released upgrade released_tests soaks
+(($#)) || set -- program without_rustdds tutorial installed packages container wheel without_cyclone released upgrade released_tests \
+  edge_packages edge_container arm arm_16k arm_fleet arm_full soaks
 for step; do
   stage "$step" "$step"
 done

@@ -85,7 +85,7 @@ def build(containerfile: Path, context: Path, cache: Path, image: Path) -> None:
                 run_step(rest, root, stages, config["ENV"])
             case "ENV", pairs:
                 config["ENV"] |= dict(pair.split("=", 1) for pair in pairs)
-            case "USER" | "VOLUME" | "EXPOSE" | "STOPSIGNAL", _:
+            case "USER" | "VOLUME" | "WORKDIR" | "EXPOSE" | "STOPSIGNAL", _:
                 config[instruction] = rest
             case "ENTRYPOINT" | "CMD", _:
                 config[instruction] = json.loads(rest)

@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import pathlib
+import subprocess
 import sys
 import time
 import urllib.parse
@@ -39,7 +40,7 @@ def until(what: str, holds: Callable[[], object]) -> None:
         try:
             if holds():
                 return
-        except (OSError, http.client.HTTPException, CheckError) as error:
+        except (OSError, http.client.HTTPException, subprocess.CalledProcessError, CheckError) as error:
             last = f" ({error})"
         time.sleep(0.2)
     raise CheckError(f"timed out before {what}{last}")
