@@ -10,6 +10,7 @@ use std::sync::atomic::AtomicBool;
 use serde::Deserialize;
 use tidewire_qos::names::{ROS_CLOCK, matches};
 use tidewire_store::Order;
+use tidewire_store::volumes::TierAccess;
 
 use crate::bridges::Reach;
 use crate::controls::Controls;
@@ -184,6 +185,9 @@ pub struct RunOptions {
     /// Offer the services of `/rosbag2_player`, by which any node of the domain can control the
     /// replay.
     pub offers_services: bool,
+    /// How data in a tier is read. By default it is read if this crate has the feature `tiers`, and
+    /// is an error otherwise.
+    pub tier: Option<TierAccess>,
 }
 
 /// A topic and the name to write it under: `from:=to`.

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use tidewire_idl::Sample;
 use tidewire_store::replication::shards::Share;
+use tidewire_store::volumes::TierAccess;
 use tidewire_store::{Order, StoreError, StoreReader};
-use tidewire_tiers::TIERS;
 
 use crate::error::ReplayError;
 use crate::options::{ReplayOptions, matches_any};
@@ -27,7 +27,7 @@ pub(crate) struct Recordings {
 }
 
 impl Recordings {
-    pub(crate) fn open(options: &ReplayOptions) -> Result<Self, ReplayError> {
+    pub(crate) fn open(options: &ReplayOptions, tier: TierAccess) -> Result<Self, ReplayError> {
         let dirs = std::iter::once(&options.dir).chain(&options.with);
         for dir in dirs.clone() {
             // A folder of a sharded cluster has only a part of the data.
@@ -38,7 +38,7 @@ impl Recordings {
 
         let mut recordings = Vec::new();
         for dir in dirs {
-            let reader = StoreReader::open_tiered(dir, TIERS)
+            let reader = StoreReader::open_tiered(dir, tier)
                 .map_err(|source| ReplayError::Store { dir: dir.clone(), source })?;
             recordings.push(OpenRecording { dir: dir.clone(), reader });
         }

@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 
 use tidewire_bus::Participant;
 use tidewire_capture::latency::Histogram;
+use tidewire_store::volumes::TierAccess;
+use timer_slack::TimerSlackGuard;
 
 use crate::bridges::{BridgeWatch, Reach, WrittenTopic};
 use crate::controller::Controller;
@@ -28,7 +30,6 @@ use crate::recordings::Recordings;
 use crate::refusals::RefusalWatch;
 use crate::remote::status_topic;
 use crate::report::{Progress, Summary};
-use timer_slack::TimerSlackGuard;
 
 /// The longest wait for readers: practically unlimited, but within the range of `Instant`.
 const MAX_WAIT_SECONDS: f64 = 1e9;
@@ -55,6 +56,14 @@ pub fn run(
     run_with_reach(participant, options, Reach::default(), stop, progress)
 }
 
+/// Programs that were written before [`RunOptions::tier`] rely on tiers being read.
+fn default_tier() -> TierAccess {
+    #[cfg(feature = "tiers")]
+    return tidewire_tiers::TIERS;
+    #[cfg(not(feature = "tiers"))]
+    return TierAccess::default();
+}
+
 /// Like [`run`], with a choice of what bridges may forward.
 pub fn run_with_reach(
     participant: &Participant,
@@ -75,7 +84,7 @@ pub fn run_with_options(
     stop: &AtomicBool,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Summary, ReplayError> {
-    let recordings = Recordings::open(options)?;
+    let recordings = Recordings::open(options, run_options.tier.unwrap_or_else(default_tier))?;
     let plan = Plan::new(&recordings, options, run_options)?;
 
     let mut player = Player::new(participant, &plan, options, run_options.reach, stop, progress)?;
