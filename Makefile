@@ -11,7 +11,7 @@ FEATURES := $(if $(filter no,$(CYCLONE)),--no-default-features)
 # Build scripts run the IDL compiler, which would otherwise be optimised for them.
 CLIPPY := cargo clippy --locked --profile demo --all-targets --config profile.demo.package.tidewire-idl.opt-level=0
 
-.PHONY: help demo build package wheel release-check test fuzz oracle differential soak day lint advisories manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
+.PHONY: help demo build edge package wheel release-check test test-edge fuzz oracle differential soak day lint advisories manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
 
 help: ## show this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -23,9 +23,15 @@ build: setup-build ## build the tidewire binary (CYCLONE=no: without a C++ compi
 	@deploy/announce-build.sh "$(TIDEWIRE)"
 	@cargo build --locked --profile demo -p tidewire $(FEATURES)
 
+edge: setup-build ## build only tidewire-edge, the small binary for robots and gateways
+	@cargo build --locked --profile demo -p tidewire-edge $(FEATURES)
+
 test: setup-build setup-test setup-wheel ## install what tests need and run them all
 	@deploy/announce-build.sh "$(TIDEWIRE)"
 	@.ci/test.sh
+
+test-edge: setup-build setup-test ## test tidewire-edge and its libraries, without compiling SQL, Rerun or Burn
+	@.ci/test.sh --edge
 
 release-check: setup-build setup-test setup-wheel ## run the release-only checks: installs by git URL, packages, the container, compatibility with earlier releases, long soak tests
 	@.ci/release-check.sh $(STEPS)
@@ -52,7 +58,7 @@ lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences,
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/scripts
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/differential
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/guides
-	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../src/kinds/*.py ../bench/src/python/*.py ../../examples/*/*.py
+	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../edge/src/kinds/*.py ../bench/src/python/*.py ../../examples/*/*.py
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict ../bench/src/sql/*.py
 	$(TIDEWIRE_VENV)/bin/kubernetes-validate --strict --quiet deploy/kubernetes/*.yaml
 	deploy/kubernetes/groups.sh 3 >"$(CARGO_TARGET_DIR)/groups.yaml"

@@ -7,7 +7,7 @@ case " $* " in
 *" --test "* | *"examples/"*".rs "*) level=0 ;;
 # These take longer to optimise than their tests take to run.
 *" --crate-name tidewire "* | *" --crate-name tidewire_"@(query|server|bridge|bench|soak|tests|viewer|graph|alert)" "* | \
-  *" --crate-name tidewire_"@(files|rules|backup|resources)" "*) level=0 ;;
+  *" --crate-name tidewire_"@(edge|files|rules|backup|resources)" "*) level=0 ;;
 *" codegen-units=1 "*) level=s ;;
 *) level=0 ;; # runs while building
 esac

@@ -4,7 +4,7 @@ set -euo pipefail
 deps=$(dirname "${1:?path of the binary}")/deps
 mkdir -p "$deps"
 built=$(find "$deps" -name '*.rlib' | wc -l)
-if ((built < 400)); then
+if ((built < 600)); then
   echo "First build: about 850 crates, all optimised. Expect 35 minutes on 2 fast cores, an hour on slow ones." >&2
   echo "cargo's bar below shows its progress. Everything goes to $CARGO_TARGET_DIR." >&2
 fi

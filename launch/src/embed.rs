@@ -2,22 +2,21 @@
 //! serves only these two, and may change.
 
 use std::ffi::OsString;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use crate::base::progress::Progress;
-use crate::base::{error, process};
-use crate::cli;
+pub use tidewire_edge::base::bus::{Network, build as join, encoding, registry as types_of};
+pub use tidewire_edge::base::control::Report;
+pub use tidewire_edge::base::counts::Counts;
+use tidewire_edge::base::progress::Progress;
+pub use tidewire_edge::base::spec::NodeSpec;
+pub use tidewire_edge::base::stop::Stop;
+use tidewire_edge::base::{error, process};
+use tidewire_edge::kinds::python;
+pub use tidewire_edge::kinds::python::Interpreter;
+use tidewire_edge::program;
 
-pub use crate::base::bus::encoding;
-pub use crate::base::bus::{Network, build as join, registry as types_of};
-pub use crate::base::control::Report;
-pub use crate::base::counts::Counts;
-pub use crate::base::spec::NodeSpec;
-pub use crate::base::stop::Stop;
 pub use crate::cli::tools::bench::Benches;
-pub use crate::kinds::python::Interpreter;
-pub use crate::kinds::run as run_node;
+use crate::{cli, edition};
 
 /// What differs between the embedding programs.
 pub struct Host {
@@ -40,50 +39,23 @@ pub fn benches() -> Benches {
 /// Runs a command line, which begins with the program's name, and returns its exit code. It takes
 /// over the signals of the process, and may end it.
 pub fn run(host: Host, args: Vec<OsString>) -> u8 {
-    // This comes first, because no other thread may exist yet.
-    crate::base::memory::configure_allocator();
+    edition::install();
     process::set_self_command(host.again);
-    crate::kinds::python::set_interpreter(host.python);
-
-    let args = match cli::bus::ros::with_environment(args) {
-        Ok(args) => args,
-        Err(usage) => return error::report(&usage.into()),
-    };
-    let cli = match cli::grammar::parse(&args) {
-        Ok(cli) => cli,
-        Err(usage) => return error::report(&usage.into()),
-    };
-
-    process::prepare(cli.verbose, cli.dds);
-    let code = match run_with_streams(cli, &args, host.benches) {
-        Ok(()) if crate::base::output::is_incomplete() => 1,
-        Ok(()) => 0,
-        Err(error) => error::report(&error),
-    };
-    // A closed standard output is not an error.
-    let _ = std::io::stdout().flush();
-    code
+    python::set_interpreter(host.python);
+    program::run(args, |command: cli::Command, json| command.run(json, host.benches))
 }
 
-/// Runs a command with standard input and output in place of the files that it calls `-`.
-fn run_with_streams(
-    cli: cli::Cli,
-    args: &[OsString],
-    benches: Option<Benches>,
-) -> anyhow::Result<()> {
-    let (cli, output) = cli::grammar::dash::resolve(cli, args)?;
-    let outcome = cli.run(benches);
-    // If standard output has failed, the command's own error is only a consequence.
-    if let Some(output) = output {
-        output.finish()?;
-    }
-    outcome
+/// Runs a node until it ends or `stop` is set.
+pub fn run_node(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+    edition::install();
+    tidewire_edge::kinds::run(spec, stop, counts)
 }
 
 /// Sets up a process that runs no command line: warnings go to standard error, the limit of open
 /// files is raised, participants use the command's DDS backend, and recordings can read their
 /// tiers.
 pub fn prepare() {
+    edition::install();
     process::prepare(0, None);
     // The embedding program opens recordings itself, and may pass no options.
     tidewire_tiers::install();

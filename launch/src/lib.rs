@@ -1,5 +1,5 @@
-//! The `tidewire` command: the command line, the built-in node kinds, and the launcher behind
-//! `tidewire up`.
+//! The `tidewire` command: [`tidewire_edge`], extended with the commands and node kinds that need
+//! SQL, the server, clusters, files, tiers, backups, analytics, the viewer or the benchmarks.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
@@ -8,13 +8,13 @@
 //!
 //! | module | contents | start at |
 //! |---|---|---|
+//! | `edition` | what the common commands do with these libraries | |
 //! | `cli` | arguments and printing | `cli::Command` |
-//! | `up` | planning and supervision of a launch file's nodes | `up::supervisor` |
-//! | `kinds` | what each built-in node does, and its parameters | `kinds::kind::NodeKind` |
-//! | `base` | output, errors, bus options, `NodeSpec`, `Report` | |
+//! | `kinds` | what each built-in node does, and its parameters | `kinds::ALL` |
+//! | `recording` | what belongs to a recording beyond the store's own files | |
 
-mod base;
 mod cli;
+mod edition;
 pub mod embed;
 mod kinds;
-mod up;
+mod recording;

@@ -18,12 +18,13 @@ const LAYERS: &str = "
     tidewire-influxql tidewire-files tidewire-tiers tidewire-backup tidewire-capture tidewire-replay tidewire-flux
     tidewire-trace tidewire-rules tidewire-novelty tidewire-forecast tidewire-query tidewire-client tidewire-server
     tidewire-stream tidewire-models tidewire-detect tidewire-alert tidewire-standing tidewire-graph
-    tidewire-resources tidewire-sim tidewire-viewer tidewire-bench tidewire-unify tidewire
+    tidewire-resources tidewire-sim tidewire-viewer tidewire-bench tidewire-unify-edge tidewire-edge tidewire-unify tidewire
     tidewire-python tidewire-tests tidewire-fuzz tidewire-soak";
 
 /// The folders and files in `src` of the large crates. Each may import only those before it.
-const FOLDER_LAYERS: [(&str, &str); 3] = [
-    ("launch", "base kinds up cli embed"),
+const FOLDER_LAYERS: [(&str, &str); 4] = [
+    ("launch/edge", "base kinds up cli program small"),
+    ("launch", "recording kinds cli edition embed"),
     (
         "recorder/store",
         "files base lock journal catalog index samples v1 rows recovery reader engine rollups maintenance

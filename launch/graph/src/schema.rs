@@ -19,6 +19,11 @@
 //! assert!(pump.param("rate").is_some_and(|param| !param.required));
 //! ```
 
+/// The problem of a node whose kind has no schema.
+pub fn unknown_kind(name: &str) -> String {
+    format!("unknown node kind `{name}`")
+}
+
 /// A built-in kind: the name nodes call it by and what it takes.
 #[derive(Clone, Debug)]
 pub struct KindSchema {

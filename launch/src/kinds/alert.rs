@@ -9,13 +9,13 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidewire_alert::{Alert, AlertStats, Options, Rules, RulesError, Status};
-use tidewire_graph::{Problem, TopicHint};
-
-use super::kind::{
+use tidewire_edge::base::{Counts, NodeSpec, Report, Stop, TopicReport, output};
+use tidewire_edge::kinds::kind::{
     KindHooks, LaunchContext, NodeKind, ParamMap, Placement, ResourceProfile, StopPhase,
 };
-use super::params::{self, Declared};
-use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output};
+use tidewire_edge::kinds::params;
+use tidewire_edge::kinds::params::Declared;
+use tidewire_graph::{Problem, TopicHint};
 
 pub static KIND: NodeKind = NodeKind {
     name: "alert",

@@ -7,15 +7,16 @@ use std::path::PathBuf;
 
 use serde::Serializer;
 use serde_json::Value;
+use tidewire_edge::base::{Counts, NodeSpec, Stop, bus};
+use tidewire_edge::kinds::kind::{
+    KindHooks, NodeKind, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread,
+};
+use tidewire_edge::kinds::params;
+use tidewire_edge::kinds::params::Declared;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::csv;
 
-use super::kind::{
-    KindHooks, NodeKind, ParamMap, Placement, ResourceProfile, StopPhase, UrgentThread,
-};
-use super::params::{self, Declared};
 use super::shared::simulator;
-use crate::base::{Counts, NodeSpec, Stop, bus};
 
 pub static KIND: NodeKind = NodeKind {
     name: "csv",

@@ -16,15 +16,15 @@ use tidewire_detect::options::FALSE_ALARMS;
 use tidewire_detect::{
     DetectOptions, DetectStats, LiveOptions, LiveSnapshot, StateDir, StatsSnapshot,
 };
+use tidewire_edge::base::{Counts, NodeSpec, Remedy, Report, Stop, TopicReport, bus, output};
+use tidewire_edge::kinds::kind::{
+    KindHooks, LaunchContext, NodeKind, NodeRole, ParamMap, Placement, ResourceProfile, StopPhase,
+};
+use tidewire_edge::kinds::params;
+use tidewire_edge::kinds::params::Declared;
 use tidewire_graph::TopicHint;
 use tidewire_idl::nearest;
 use tidewire_qos::names::ros_topic;
-
-use super::kind::{
-    KindHooks, LaunchContext, NodeKind, NodeRole, ParamMap, Placement, ResourceProfile, StopPhase,
-};
-use super::params::{self, Declared};
-use crate::base::{Counts, NodeSpec, Remedy, Report, Stop, TopicReport, bus, output};
 
 pub static KIND: NodeKind = NodeKind {
     name: "detect",

@@ -10,14 +10,14 @@ use serde_json::Value;
 use tidewire_bus::Participant;
 use tidewire_csv::CsvError;
 use tidewire_detect::{DetectStats, ForecastNodeOptions, ForecastSetup};
+use tidewire_edge::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
+use tidewire_edge::kinds::kind::{KindHooks, NodeKind, Placement, ResourceProfile, StopPhase};
+use tidewire_edge::kinds::params;
+use tidewire_edge::kinds::params::Declared;
 use tidewire_forecast::{Pretrained, Zone};
 use tidewire_graph::TopicHint;
 use tidewire_models::bolt::Bolt;
 use tidewire_types::event::Forecast;
-
-use super::kind::{KindHooks, NodeKind, Placement, ResourceProfile, StopPhase};
-use super::params::{self, Declared};
-use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
 
 pub static KIND: NodeKind = NodeKind {
     name: "forecast",

@@ -3,13 +3,14 @@
 //! [`Params`] only declares the options and keys; the node reads their values as
 //! [`gateway::Options`]. The topic `truth` announces the faults that it injects.
 
+use tidewire_edge::base::{Counts, NodeSpec, Stop};
+use tidewire_edge::kinds::kind::{NodeKind, Placement, ResourceProfile, StopPhase, UrgentThread};
+use tidewire_edge::kinds::params;
+use tidewire_edge::kinds::params::Declared;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::gateway;
 
-use super::kind::{NodeKind, Placement, ResourceProfile, StopPhase, UrgentThread};
-use super::params::{self, Declared};
 use super::shared::simulator::{self, Simulator};
-use crate::base::{Counts, NodeSpec, Stop};
 
 pub static KIND: NodeKind = NodeKind {
     name: "gateway",

@@ -6,19 +6,20 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::Value;
-use tidewire_graph::{Class, TopicHint};
-use tidewire_standing::{Options, Row, Stats};
-
-use super::kind::{
+use tidewire_edge::base::{Counts, NodeSpec, Report, Stop, TopicReport, output, time};
+use tidewire_edge::kinds::kind::{
     KindHooks, NodeKind, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread,
 };
-use super::params::{self, Declared};
-use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output, time};
+use tidewire_edge::kinds::params;
+use tidewire_edge::kinds::params::Declared;
+use tidewire_graph::{Class, TopicHint};
+use tidewire_standing::{Options, Row, Stats};
 
 pub static KIND: NodeKind = NodeKind {
     name: "stream",

@@ -11,15 +11,15 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
-use tidewire_graph::{Class, Site, TopicHint};
-use tidewire_viewer::{SiteSource, Target, ViewOptions, ViewStats};
-
-use super::kind::{
+use tidewire_edge::base::{Counts, NodeSpec, Report, Stop, bus, output};
+use tidewire_edge::kinds::kind::{
     KindHooks, LaunchContext, NodeKind, ParamMap, Placement, ResourceProfile, StopPhase,
     UrgentThread,
 };
-use super::params::{self, Declared};
-use crate::base::{Counts, NodeSpec, Report, Stop, bus, output};
+use tidewire_edge::kinds::params;
+use tidewire_edge::kinds::params::Declared;
+use tidewire_graph::{Class, Site, TopicHint};
+use tidewire_viewer::{SiteSource, Target, ViewOptions, ViewStats};
 
 /// How long a live viewer may take to close before its process exits anyway.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1200);
@@ -197,9 +197,9 @@ fn report(stats: &ViewStats, location: Option<&str>) -> Report {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use tidewire_edge::base::bus::Network;
 
     use super::*;
-    use crate::base::bus::Network;
 
     #[test]
     fn sites_are_looked_for_where_they_or_the_node_say() {

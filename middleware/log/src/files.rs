@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// An append-only file.
 pub trait LogFile: Send {
@@ -157,4 +157,15 @@ pub fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 /// The parent of a bare file name is the empty path, which cannot be opened.
 fn or_current(dir: &Path) -> &Path {
     if dir.as_os_str().is_empty() { Path::new(".") } else { dir }
+}
+
+/// Where large temporary files go: in `TMPDIR`, or else in `/var/tmp`, since `/tmp` is in memory on
+/// many systems.
+pub fn spill_directory() -> PathBuf {
+    let on_disk = PathBuf::from("/var/tmp");
+    if std::env::var_os("TMPDIR").is_none() && on_disk.is_dir() {
+        on_disk
+    } else {
+        std::env::temp_dir()
+    }
 }

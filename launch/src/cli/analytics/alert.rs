@@ -7,12 +7,13 @@ use std::sync::mpsc::Sender;
 
 use serde_json::{Value, json};
 use tidewire_alert::{Alert, Rules, once};
+use tidewire_edge::base::output::number;
+use tidewire_edge::base::{AlreadyReported, Bus, Counts, NodeSpec, Report, Stop, Usage, output};
+use tidewire_edge::cli::foreground;
+use tidewire_edge::cli::foreground::TimeLimit;
+use tidewire_edge::kinds::params::Declared;
 
-use crate::base::output::{self, number};
-use crate::base::{AlreadyReported, Bus, Counts, NodeSpec, Report, Stop, Usage};
-use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::alert;
-use crate::kinds::params::Declared;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire alert rules.yaml -d plant --once\n  \

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use anyhow::Context;
 use serde_json::json;
 use tidewire_detect::{DetectStats, ForecastNodeOptions, GridSeries};
+use tidewire_edge::base::{Progress, Remedy, Usage, error, output, stdio};
 use tidewire_models::bolt::{self, Checkpoint, FineTuned, MIN_STEPS, Stage, TuneOptions};
 
 use super::train::Args;
-use crate::base::{Progress, Remedy, Usage, error, output, stdio};
 
 pub fn run(args: &Args, base_path: &Path, json: bool) -> anyhow::Result<()> {
     if let Some(option) = args.detector_option() {
@@ -132,7 +132,7 @@ fn read_series(
     options.every_ms = args.every_ms.unwrap_or(options.every_ms);
     let (start, end) = args.times()?;
     let selection = (start, end, &args.point[..]);
-    let types = crate::base::bus::registry(&args.types)?;
+    let types = tidewire_edge::base::bus::registry(&args.types)?;
     let series = tidewire_detect::recorded_series(dir, &types, &options, selection, stats)?;
     anyhow::ensure!(
         !series.is_empty(),

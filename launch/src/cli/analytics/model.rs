@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::Subcommand;
 use serde_json::json;
+use tidewire_edge::base::{Progress, Usage, output};
 use tidewire_models::Model;
 use tidewire_models::bolt::{Bolt, Cache, Checkpoint, Description, Hub, Name};
 
 use super::training_report::TrainingReport;
-use crate::base::{Progress, Usage, output};
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = "Examples:\n  tidewire model show vibration.twm\n  \

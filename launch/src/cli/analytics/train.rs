@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde_json::json;
 use tidewire_detect::{TrainOptions, Trained, TrainedRelations};
+use tidewire_edge::base::time::{TimeRange, instant, millis};
+use tidewire_edge::base::{Progress, Usage, error, output, stdio};
 use tidewire_idl::TypeRegistry;
 use tidewire_models::bolt::Checkpoint;
 use tidewire_models::relations::Trial;
 use tidewire_models::{Kind, Model, relations};
 
 use super::training_report::TrainingReport;
-use crate::base::time::{TimeRange, instant, millis};
-use crate::base::{Progress, Usage, error, output, stdio};
 use crate::cli::analytics::machines::{MachineColumns, table_of_file};
 use crate::cli::paths::is_same_file;
 
@@ -199,7 +199,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
 
     let window_kind = args.window_kind(base)?;
-    let types = crate::base::bus::registry(&args.types)?;
+    let types = tidewire_edge::base::bus::registry(&args.types)?;
     let dir = args.machines.recording(&args.dir, json)?;
     let mut options = TrainOptions {
         topic: args.topic_in(&dir)?,

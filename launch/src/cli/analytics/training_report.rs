@@ -6,10 +6,9 @@
 //! detector. The structs are also the output of `--json`.
 
 use serde::Serialize;
+use tidewire_edge::base::output;
 use tidewire_models::Model;
 use tidewire_models::relations::{FalseAlarms, Trial};
-
-use crate::base::output;
 
 const MAX_SHOWN_RELATIONS: usize = 10;
 

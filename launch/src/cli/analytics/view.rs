@@ -6,16 +6,16 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use tidewire_replay::ReplayOptions;
+use tidewire_edge::base::bus::Network;
+use tidewire_edge::base::time::TimeRange;
+use tidewire_edge::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, Usage, output};
+use tidewire_edge::cli::foreground;
+use tidewire_edge::kinds::params::Declared;
+use tidewire_replay::{ReplayOptions, RunOptions};
 use tidewire_tiers::TIERS;
 use tidewire_viewer::Recorded;
 
-use crate::base::bus::Network;
-use crate::base::time::TimeRange;
-use crate::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, Usage, output};
-use crate::cli::foreground;
 use crate::cli::recording::import_cache;
-use crate::kinds::params::Declared;
 use crate::kinds::shared::rerun;
 use crate::kinds::{self, view};
 
@@ -50,7 +50,7 @@ pub struct Args {
     #[command(flatten)]
     pub params: view::Params,
     #[command(flatten)]
-    pub names: crate::cli::bus::ros::Names,
+    pub names: tidewire_edge::cli::bus::ros::Names,
     #[command(flatten)]
     pub bus: Bus,
 }
@@ -58,7 +58,7 @@ pub struct Args {
 /// Shows until Ctrl-C; with `--save` until the recording has been played.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(file) = &args.params.target.save {
-        crate::base::stdio::refuse_terminal(file, "an .rrd file")?;
+        tidewire_edge::base::stdio::refuse_terminal(file, "an .rrd file")?;
     }
     if args.rate.is_nan() || args.rate <= 0.0 {
         return Err(Usage(format!(
@@ -116,7 +116,7 @@ fn name_in_viewer(path: &Path) -> String {
 /// Writes an .rrd file directly, without a replay.
 fn save(dir: &Path, name: &str, file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     let recording = tidewire_store::StoreReader::open_tiered(dir, TIERS)?;
-    crate::base::shards::warn_if_share(dir);
+    tidewire_edge::base::shards::warn_if_share(dir);
     let is_shown = |topic: &str| {
         !args.params.exclude.iter().any(|excluded| tidewire_qos::names::is_called(topic, excluded))
     };
@@ -179,8 +179,17 @@ fn play(
 
 fn replay_privately(options: &ReplayOptions, stop: &Stop) -> anyhow::Result<()> {
     let network = Network { interfaces: vec![LOOPBACK.into()], peers: Vec::new() };
-    let participant = crate::base::bus::join(private_domain(), "view-replay", &network, None)?;
-    tidewire_replay::run(&participant, options, stop.flag(), &mut |_| {})?;
+    let participant =
+        tidewire_edge::base::bus::join(private_domain(), "view-replay", &network, None)?;
+    let mut run_options = RunOptions::default();
+    run_options.tier = Some(TIERS);
+    tidewire_replay::run_with_options(
+        &participant,
+        options,
+        &run_options,
+        stop.flag(),
+        &mut |_| {},
+    )?;
     Ok(())
 }
 
@@ -189,6 +198,6 @@ fn replay_privately(options: &ReplayOptions, stop: &Stop) -> anyhow::Result<()> 
 fn private_domain() -> u16 {
     let domain = FIRST_PRIVATE_DOMAIN + (std::process::id() % PRIVATE_DOMAINS) as u16;
     let is_used_by_ros =
-        crate::base::ros::domain().is_ok_and(|ros_domain| ros_domain == Some(domain));
+        tidewire_edge::base::ros::domain().is_ok_and(|ros_domain| ros_domain == Some(domain));
     if is_used_by_ros { domain + 1 } else { domain }
 }

@@ -3,10 +3,9 @@
 //! Each row becomes a sample of an IDL type, and each column one of that type's *members*.
 
 use serde_json::{Value, json};
+use tidewire_edge::base::table::Column;
+use tidewire_edge::base::{Bus, output};
 use tidewire_sim::csv::{Options, Preview};
-
-use crate::base::table::Column;
-use crate::base::{Bus, output};
 
 /// A file whose times all fall within the first year after 1970 does not count them from 1970.
 const YEAR_NS: i64 = 365 * 86_400 * 1_000_000_000;

@@ -3,13 +3,17 @@
 //! Each subcommand runs the built-in node kind of the same name in the foreground.
 
 use serde_json::json;
+use tidewire_edge::base::{
+    Activity, Bus, Counts, NodeSpec, Progress, Report, Stop, output, process,
+};
+use tidewire_edge::cli::bus::written;
+use tidewire_edge::cli::foreground;
+use tidewire_edge::cli::foreground::TimeLimit;
+use tidewire_edge::kinds::kind::NodeKind;
+use tidewire_edge::kinds::params::Declared;
 use tidewire_sim::fault::Plan;
 
-use super::{csv_preview, written};
-use crate::base::{Activity, Bus, Counts, NodeSpec, Progress, Report, Stop, output, process};
-use crate::cli::foreground::{self, TimeLimit};
-use crate::kinds::kind::NodeKind;
-use crate::kinds::params::Declared;
+use super::csv_preview;
 use crate::kinds::{arm, csv, gateway, pump};
 
 #[derive(Debug, clap::Subcommand)]

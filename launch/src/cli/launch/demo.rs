@@ -7,11 +7,11 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use tidewire_edge::base::output;
+use tidewire_edge::cli::launch::up;
+use tidewire_edge::cli::launch::up::RunArgs;
+use tidewire_edge::up::run::{Dashboard, RunDisplay};
 use tidewire_server::SavedBoards;
-
-use super::up::{self, RunArgs};
-use crate::base::output;
-use crate::up::run::{Dashboard, RunDisplay};
 
 /// The printed link opens this board, which is the one in the README's picture.
 const BOARD: &str = "pumps";
@@ -125,7 +125,8 @@ mod tests {
     fn the_launch_file_finds_its_models() {
         let folder = tempfile::tempdir().unwrap();
         unpack(folder.path()).unwrap();
-        let graph = crate::up::load::load(&folder.path().join("demo.yaml"), &[]).unwrap();
+        tidewire_edge::kinds::install(crate::kinds::ALL);
+        let graph = tidewire_edge::up::load::load(&folder.path().join("demo.yaml"), &[]).unwrap();
         assert_eq!(graph.graph.sites.len(), 2);
     }
 }

@@ -1,13 +1,5 @@
-//! Commands that write, check, draw and run launch files, which describe a system of nodes in YAML.
+//! The full program's commands for launch files, which describe a system of nodes in YAML.
 
-pub mod agent;
 pub mod check;
-mod dashboard;
 pub mod demo;
-pub mod graph;
 pub mod init;
-pub mod latency;
-mod next_commands;
-mod summary;
-pub mod up;
-mod verdict;

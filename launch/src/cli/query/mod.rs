@@ -14,11 +14,11 @@ use anyhow::Context;
 use clap::ValueEnum;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
+use tidewire_edge::base::Usage;
 use tidewire_query::{Engine, QueryError, ReadScope, Table};
 
 use self::sql::show;
 use self::sql::source::{self, QuerySource, SourceArgs};
-use crate::base::Usage;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire query -d run1 'SELECT count(*) FROM vibration'\n  \

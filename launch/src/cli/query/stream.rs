@@ -8,14 +8,15 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use tidewire_edge::base::output::{YELLOW, paint};
+use tidewire_edge::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, output, time};
+use tidewire_edge::cli::foreground;
+use tidewire_edge::cli::foreground::TimeLimit;
+use tidewire_edge::kinds::params::Declared;
 use tidewire_standing::Row;
 
 use super::sql::show::value_text;
-use crate::base::output::{self, YELLOW, paint};
-use crate::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, time};
 use crate::cli::analytics::input;
-use crate::cli::foreground::{self, TimeLimit};
-use crate::kinds::params::Declared;
 use crate::kinds::{self, stream};
 
 /// The prefix of the folders of temporary recordings.

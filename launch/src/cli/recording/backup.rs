@@ -11,14 +11,14 @@ use std::time::Duration;
 use anyhow::Context;
 use serde_json::{Value, json};
 use tidewire_backup::{Backup, BackupReport, Repository};
+use tidewire_cluster::environment::{SECRET_ENV, secret};
 use tidewire_cluster::{BackupClient, ShardClient};
+use tidewire_edge::base::output::bytes;
+use tidewire_edge::base::{AlreadyReported, Progress, output, time};
 use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::RemoteVolumes;
 
-use crate::base::output::{self, bytes};
-use crate::base::recording::companions;
-use crate::base::shards::{SECRET_ENV, secret};
-use crate::base::{AlreadyReported, Progress, time};
+use crate::recording::companions;
 
 /// How long a backup waits for a moment at which no rows move between groups.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(60);

@@ -2,12 +2,11 @@
 
 use anyhow::Context;
 use serde_json::json;
+use tidewire_edge::base::output::{bytes, number};
+use tidewire_edge::base::{Progress, output};
+use tidewire_edge::cli::folder::Folder;
 use tidewire_store::tables::compact_tiered;
 use tidewire_tiers::TIERS;
-
-use crate::base::Progress;
-use crate::base::output::{self, bytes, number};
-use crate::cli::folder::Folder;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  tidewire compact -d run1\n\n\

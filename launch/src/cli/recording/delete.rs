@@ -8,6 +8,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::json;
+use tidewire_edge::base::output::number;
+use tidewire_edge::base::shards::ensure_standalone;
+use tidewire_edge::base::time::TimeRange;
+use tidewire_edge::base::{Remedy, Usage, output, shards};
 use tidewire_influxql::{Statement, parse};
 use tidewire_query::{Engine, TableHandle};
 use tidewire_store::correction::Correction;
@@ -15,11 +19,7 @@ use tidewire_store::deletion::Deletion;
 use tidewire_store::{Store, StoreError, StoreOptions, StoreReader};
 use tidewire_tiers::TIERS;
 
-use crate::base::output::{self, number};
-use crate::base::recording::WHOLE_RECORDING;
-use crate::base::time::TimeRange;
-use crate::base::{Remedy, Usage, shards};
-use crate::cli::server::cluster::ensure_standalone;
+use crate::recording::WHOLE_RECORDING;
 
 const CLUSTER_REMEDY: &str =
     "send the statement to one of its recorders: DELETE FROM … WHERE …, over HTTP";

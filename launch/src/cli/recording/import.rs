@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::json;
+use tidewire_edge::base::output::count;
+use tidewire_edge::base::{AlreadyReported, Progress, error, output, shards};
 use tidewire_files::rows::{Rejects, Settings};
 use tidewire_files::{Access, FileImport, Import, Job, Report, TempSpace};
 use tidewire_store::{Store, StoreOptions};
 use tidewire_tiers::TIERS;
 
 use super::{import_report, influxdb, interrupt};
-use crate::base::output::{self, count};
-use crate::base::{AlreadyReported, Progress, error, shards};
 use crate::cli::paths::is_same_file;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::shared::import::{
@@ -229,7 +229,7 @@ impl ImportSummary<'_> {
 
     fn finish(self, rule_failures: u64) -> anyhow::Result<()> {
         let dir = &self.args.dir;
-        crate::cli::server::rules::report_failure_count(rule_failures, dir);
+        tidewire_edge::cli::recording::notices::report_failure_count(rule_failures, dir);
         if self.json {
             output::json(&self.entries)?;
         } else if self.entries.iter().any(|entry| entry.get("error").is_none()) {

@@ -13,6 +13,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use rustix::fs::{FlockOperation, flock};
+use tidewire_edge::base::{Progress, Remedy, output, process, stdio};
 use tidewire_files::rows::{Kind, RowsError, Settings};
 use tidewire_files::{Import, ImportError};
 use tidewire_store::store::disk_bytes;
@@ -20,7 +21,6 @@ use tidewire_store::{Store, StoreOptions};
 use tidewire_tiers::TIERS;
 
 use super::import;
-use crate::base::{Progress, Remedy, output, process, stdio};
 
 const MAX_CACHE_BYTES: u64 = 16 << 30;
 

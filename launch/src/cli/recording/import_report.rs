@@ -7,9 +7,9 @@
 use std::path::Path;
 
 use serde_json::json;
+use tidewire_edge::base::output;
+use tidewire_edge::base::output::count;
 use tidewire_files::{Imported, LeftOut, rows};
-
-use crate::base::output::{self, count};
 
 pub fn print_messages(imported: &Imported, file: &str) {
     let rows = imported

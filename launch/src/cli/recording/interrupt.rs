@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
-
-use crate::base::output;
+use tidewire_edge::base::output;
 
 /// Prints `message` on SIGINT or SIGTERM, then lets the signal end the process.
 pub fn on_interrupt(message: &'static str) -> anyhow::Result<()> {

@@ -3,9 +3,8 @@
 use anyhow::Context;
 use serde_json::json;
 use tidewire_backup::{PrunePolicy, PruneStage, Repository};
-
-use crate::base::output::{self, bytes};
-use crate::base::{Progress, Usage};
+use tidewire_edge::base::output::bytes;
+use tidewire_edge::base::{Progress, Usage, output};
 
 #[derive(Debug, clap::Args)]
 #[command(

@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde_json::json;
 use tidewire_backup::{Backup, Repository};
+use tidewire_edge::base::output::bytes;
+use tidewire_edge::base::{AlreadyReported, Progress, output};
+use tidewire_edge::cli::recording::verify::problem_json;
 use tidewire_store::Problem;
 use tidewire_store::replication::shards::Share;
 
 use super::backup::{backup_json, in_groups, show_bytes};
 use super::restore_into_server::{self, ServerArgs};
-use super::verify::problem_json;
-use crate::base::output::{self, bytes};
-use crate::base::{AlreadyReported, Progress};
 
 #[derive(Debug, clap::Args)]
 #[command(

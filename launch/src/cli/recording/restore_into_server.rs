@@ -11,14 +11,14 @@ use anyhow::{Context, bail};
 use serde_json::json;
 use tidewire_backup::{Backup, Repository};
 use tidewire_client::{Client, ClientError};
+use tidewire_edge::base::output::{bytes, plain};
+use tidewire_edge::base::{Progress, Remedy, output};
 use tidewire_store::replication::restore::{Exporter, Part, Selection};
 use tidewire_store::{Store, StoreError, StoreReader};
 use tidewire_tiers::TIERS;
 
 use super::backup::{backup_json, show_bytes};
 use super::interrupt::clean_up_on_interrupt;
-use crate::base::output::{self, bytes, plain};
-use crate::base::{Progress, Remedy};
 use crate::cli::server::cluster::Server;
 
 const ROUTE: &str = "/api/v1/restore";

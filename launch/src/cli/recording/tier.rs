@@ -7,18 +7,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use serde::Serialize;
 use serde_json::json;
 use tidewire_cluster::Cluster;
+use tidewire_edge::base::edition::TierUsage;
+use tidewire_edge::base::output::{bytes, count, number};
+use tidewire_edge::base::shards::ensure_standalone;
+use tidewire_edge::base::{Progress, Usage, output};
+use tidewire_edge::cli::recording::info::render_tiers;
+use tidewire_edge::kinds::shared::retention;
 use tidewire_store::volumes::VolumeState;
 use tidewire_store::{Store, StoreOptions};
 use tidewire_text::duration::{saturating_nanos, system_time_ns};
 use tidewire_tiers::{Manifest, Moved, ObjectStorage, TIERS, offload, recall};
-
-use crate::base::output::{self, bytes, count, number};
-use crate::base::{Progress, Usage};
-use crate::cli::server::cluster::ensure_standalone;
-use crate::kinds::shared::retention;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -47,19 +47,6 @@ pub struct Args {
     /// Own the objects again after the recording was moved to another disk; a copy deletes none
     #[arg(long, conflicts_with_all = ["place", "back", "give_up"])]
     pub adopt: bool,
-}
-
-/// What a recording has in one tier.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct TierUsage {
-    pub place: String,
-    pub rows: u64,
-    pub samples: u64,
-    pub objects: u64,
-    pub bytes: u64,
-    /// The first and the last time of the data, in ns since the Unix epoch.
-    pub first: i64,
-    pub last: i64,
 }
 
 /// Moves data, brings it back, or lists the tiers.
@@ -259,21 +246,6 @@ fn list(dir: &Path, json: bool) -> anyhow::Result<()> {
         output::say(&format!("{} holds all its data locally", dir.display()));
         return Ok(());
     }
-    output::print(&render_usage(&tiers));
+    output::print(&render_tiers(&tiers));
     Ok(())
-}
-
-pub fn render_usage(tiers: &[TierUsage]) -> String {
-    let rows = tiers.iter().map(|tier| {
-        vec![
-            tier.place.clone(),
-            count(tier.rows),
-            count(tier.samples),
-            count(tier.objects),
-            bytes(tier.bytes),
-            output::time(tier.first),
-            output::time(tier.last),
-        ]
-    });
-    output::table(&["MOVED TO", ">ROWS", ">SAMPLES", ">OBJECTS", ">SIZE", "FIRST", "LAST"], rows)
 }

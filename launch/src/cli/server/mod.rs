@@ -1,7 +1,6 @@
 //! Commands that run, feed and administer the database server and its cluster.
 
 pub mod cluster;
-pub mod notices;
 pub mod rules;
 pub mod serve;
 mod serve_file;

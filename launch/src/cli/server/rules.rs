@@ -12,13 +12,13 @@ use std::sync::Arc;
 use anyhow::Context;
 use clap::{Subcommand, ValueEnum};
 use serde_json::{Value, json};
+use tidewire_edge::base::output::{GREEN, RED, number};
+use tidewire_edge::base::{AlreadyReported, output};
 use tidewire_points::{CsvOptions, Format, Heads, Reader, Report, Target};
 use tidewire_rules::{RuleEngine, Rules, Trial};
 use tidewire_store::{Batch, StoreReader, TopicSummary};
 use tidewire_tiers::TIERS;
 
-use crate::base::AlreadyReported;
-use crate::base::output::{self, GREEN, RED, number};
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::shared::rules::object;
 
@@ -211,7 +211,7 @@ fn read_recording(
     engine: &RuleEngine,
     on_row: &mut dyn FnMut(Trial),
 ) -> anyhow::Result<Report> {
-    crate::base::shards::warn_if_share(dir);
+    tidewire_edge::base::shards::warn_if_share(dir);
     let reader = StoreReader::open_tiered(dir, TIERS)?;
     let mut report = Report::default();
     let mut names = Vec::new();
@@ -288,20 +288,4 @@ fn trial_json(row: &Trial) -> Value {
         "after": row.after,
         "failures": row.failures.iter().map(failure).collect::<Vec<_>>(),
     })
-}
-
-/// Prints how many rows failed, and where they are. `counts` come from a node's report.
-pub fn report_failures(counts: &Value, dir: &Path) {
-    let failed = |count: &Value| count["failed"].as_u64().unwrap_or(0);
-    report_failure_count(counts.as_array().into_iter().flatten().map(failed).sum(), dir);
-}
-
-pub fn report_failure_count(failed: u64, dir: &Path) {
-    if failed > 0 {
-        output::note(&format!(
-            "the rules found {}: tidewire query -d {} 'SELECT * FROM quarantine'",
-            number(failed, "error"),
-            dir.display()
-        ));
-    }
 }

@@ -9,16 +9,20 @@ use std::time::Duration;
 use anyhow::anyhow;
 use clap::builder::ArgPredicate;
 use serde_json::{Value, json};
+use tidewire_edge::base::{Counts, NodeSpec, Progress, Remedy, Report, Stop, Usage, output};
+use tidewire_edge::cli::bus::ingress::print_subscriptions;
+use tidewire_edge::cli::foreground;
+use tidewire_edge::cli::foreground::TimeLimit;
+use tidewire_edge::cli::recording::notices::{
+    self, print_address, print_listening, report_cluster,
+};
+use tidewire_edge::kinds::params::{Declared, usage};
 
-use super::notices::{print_address, print_listening, report_cluster};
-use super::rules;
 use super::serve_file::ServedFile;
-use crate::base::{Counts, NodeSpec, Progress, Remedy, Report, Stop, Usage, output};
-use crate::cli::bus::ingress::print_subscriptions;
-use crate::cli::foreground::{self, TimeLimit};
 use crate::cli::recording::import_cache;
-use crate::kinds::params::{Declared, usage};
 use crate::kinds::serve;
+use crate::kinds::shared::cluster;
+use crate::kinds::shared::policy::StoragePolicy;
 
 /// The node's parameters always have a folder, so `-d` gets this value beside a file. No path
 /// contains a NUL.
@@ -81,8 +85,8 @@ impl Args {
 
 /// Serves until the time is up or Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    args.params.retention.check_options()?;
-    args.params.replication.check_options()?;
+    StoragePolicy::check_options(&args.params.retention)?;
+    cluster::check_options(&args.params.replication)?;
     let source = args.source()?;
     let file = if import_cache::needs_import(source) {
         Some(ServedFile::open(source, &args.params, json)?)
@@ -192,7 +196,7 @@ fn print_summary(dir: &Path, report: &Report) {
     for note in report.details["mqtt_notes"].as_array().into_iter().flatten() {
         output::note(note.as_str().unwrap_or_default());
     }
-    rules::report_failures(&report.details["rules"], dir);
+    notices::report_failures(&report.details["rules"], dir);
 }
 
 /// What a recording has: `2 topics and 5 rows in 1 table`.

@@ -7,11 +7,10 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Subcommand;
 use serde_json::json;
+use tidewire_edge::base::{Usage, output};
 use tidewire_server::tokens::{Scope, Token, Tokens};
 use tidewire_store::{Store, StoreOptions};
 use tidewire_tiers::TIERS;
-
-use crate::base::{Usage, output};
 
 #[derive(Debug, Subcommand)]
 #[command(

@@ -10,11 +10,11 @@ use std::process::Command;
 use clap::ValueEnum;
 use tidewire_bench::cluster::Scale;
 use tidewire_bench::{Figure, detect};
+use tidewire_edge::base::{Progress, Remedy, Usage, output};
+use tidewire_edge::kinds::python::interpreter;
 
 use super::harness::{format_measurement, print_json_lines, print_note, run_with_programs};
 use super::{flow, tsdb};
-use crate::base::{Progress, Remedy, Usage, output};
-use crate::kinds::python::interpreter;
 
 #[derive(Debug, clap::Args)]
 #[command(

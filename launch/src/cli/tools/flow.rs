@@ -7,10 +7,10 @@ use std::path::Path;
 
 use clap::builder::RangedU64ValueParser;
 use tidewire_bench::flow::{self, Options, Outcome};
+use tidewire_edge::base::output;
 
 use super::bench;
 use super::harness::{format_measurement, print_json_lines, run_with_programs};
-use crate::base::output;
 
 const COLUMNS: [&str; 8] = [
     "WHAT",

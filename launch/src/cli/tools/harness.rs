@@ -7,8 +7,7 @@ use std::process::Command;
 use serde::Serialize;
 use tidewire_bench::BenchError;
 use tidewire_bench::tsdb::{Listener, Programs};
-
-use crate::base::{Progress, Stop, output};
+use tidewire_edge::base::{Progress, Stop, output};
 
 /// Shells report this code, 128 + SIGINT, for a command that Ctrl-C has ended.
 const INTERRUPTED_EXIT_CODE: i32 = 130;

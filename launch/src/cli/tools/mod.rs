@@ -1,9 +1,6 @@
-//! Benchmarks, diagnostics, shell completion and manual pages.
+//! Benchmarks.
 
 pub mod bench;
-pub mod completion;
-pub mod doctor;
 mod flow;
 mod harness;
-pub mod man;
 mod tsdb;

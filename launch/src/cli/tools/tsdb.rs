@@ -3,14 +3,13 @@
 //! `tidewire_bench::tsdb` measures. This file has the options and prints the table.
 
 use std::path::Path;
-
 use std::time::Duration;
 
 use tidewire_bench::tsdb::{self, Comparison, Load, Options};
+use tidewire_edge::base::{Usage, output, time};
 
 use super::bench;
 use super::harness::{format_measurement, print_json_lines, run_with_programs};
-use crate::base::{Usage, output, time};
 
 /// The rows span at most ten years.
 const MAX_HOURS: f64 = 87_600.0;

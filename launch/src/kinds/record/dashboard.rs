@@ -10,12 +10,12 @@ use parking_lot::Mutex;
 use tidewire_bus::{Participant, TopicInfo};
 use tidewire_capture::StatsHandle;
 use tidewire_detect::incident;
+use tidewire_edge::base::Counts;
 use tidewire_qos::Qos;
 use tidewire_server::bus::{Bus, Graph, Review, Verdict};
 use tidewire_types::event::{self, Incident, IncidentReview};
 
 use super::graph;
-use crate::base::Counts;
 use crate::kinds::shared::review;
 
 /// How long a review waits for its confirmation.

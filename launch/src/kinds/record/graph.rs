@@ -12,11 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use tidewire_bus::why::{self, Reason};
 use tidewire_bus::{EndpointInfo, TopicInfo};
 use tidewire_capture::CaptureStats;
+use tidewire_edge::base::neighbour::Neighbour;
+use tidewire_edge::kinds::bridge;
 use tidewire_qos::names::{ROS_GRAPH, ros_type};
 use tidewire_server::bus::{Edge, Graph, Mismatch, Node, NodeState, Topic};
-
-use crate::base::neighbour::Neighbour;
-use crate::kinds::bridge;
 
 /// Tidewire's own topics, and the requests and replies of ROS 2 services.
 const HIDDEN_PREFIXES: [&str; 3] = ["_tidewire/", "rq/", "rr/"];

@@ -12,7 +12,8 @@ use tidewire_graph::Options;
 
 use self::page::page;
 use self::schema::{layout, schema};
-use super::{ALL, SCHEMAS};
+use super::ALL;
+use super::tests::installed_schemas;
 
 /// Asserts that a committed file is what was generated. With `TIDEWIRE_BLESS` it first overwrites
 /// the file.
@@ -51,7 +52,7 @@ fn the_json_schema_has_the_keys_of_the_parser() {
         ("/definitions/respawn", "nodes: {a: {run: a, respawn: {zzzzzz: 1}}}"),
         ("/definitions/resources", "nodes: {a: {run: a, resources: {zzzzzz: 1}}}"),
     ] {
-        let options = Options { kinds: &SCHEMAS, ..Options::default() };
+        let options = Options { kinds: &installed_schemas(), ..Options::default() };
         let error = tidewire_graph::parse("a.yaml", file, &options).unwrap_err();
         let problem =
             error.problems().iter().find(|problem| problem.what.contains("zzzzzz")).unwrap();
@@ -70,7 +71,7 @@ fn every_key_reaches_its_node() {
         let names: BTreeSet<_> = keys.iter().map(|key| key.spec.name).collect();
         assert_eq!(names.len(), keys.len(), "{} declares a key twice", kind.name);
         assert!(
-            std::ptr::eq(super::find(kind.name).unwrap(), *kind),
+            ALL.iter().filter(|other| other.name == kind.name).count() == 1,
             "two kinds are {}",
             kind.name
         );

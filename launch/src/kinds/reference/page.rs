@@ -7,11 +7,11 @@
 use std::collections::BTreeSet;
 
 use clap::Arg;
+use tidewire_edge::kinds::kind::{NodeKind, Placement};
+use tidewire_edge::kinds::params::ParamKey;
 use tidewire_graph::{ParamSpec, ParamType, TopicHint};
 
 use crate::kinds::ALL;
-use crate::kinds::kind::{NodeKind, Placement};
-use crate::kinds::params::ParamKey;
 
 const INTRODUCTION: &str = "\
 # Node kinds

@@ -4,11 +4,11 @@
 //! and a test compares them with those of the parser.
 
 use serde_json::{Map, Value, json};
+use tidewire_edge::kinds::kind::NodeKind;
 use tidewire_graph::{Class, ParamType};
 
 use super::page::describe;
 use crate::kinds::ALL;
-use crate::kinds::kind::NodeKind;
 
 /// Refers to one of the schema's `definitions`.
 fn named(definition: &str) -> Value {

@@ -10,17 +10,18 @@ use std::sync::Arc;
 use anyhow::bail;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tidewire_edge::base::{Report, Stop};
+use tidewire_edge::kinds::ingress::mqtt::Mqtt;
+use tidewire_edge::kinds::ingress::{frame_size, mqtt, note};
+use tidewire_edge::kinds::params;
+use tidewire_edge::kinds::params::Declared;
 use tidewire_idl::{Sample, SampleInfo};
 use tidewire_ingress::mqtt::{MqttOptions, RowStore, StoredRow, run_into_store};
 use tidewire_ingress::{IngressError, IngressOptions, IngressStats, Reason, Reject};
 use tidewire_server::Metric;
 use tidewire_store::{Store, TableName};
 
-use crate::base::neighbour::label;
-use crate::base::{Report, Stop};
-use crate::kinds::ingress::mqtt::{self, Mqtt};
-use crate::kinds::ingress::{frame_size, note};
-use crate::kinds::params::{self, Declared};
+use crate::kinds::shared::metrics::label;
 
 /// The folder of the buffers, within that of the recording.
 const BUFFER_FOLDER: &str = "mqtt";

@@ -15,24 +15,28 @@ use std::path::PathBuf;
 use anyhow::{Context, bail};
 use serde::Deserialize;
 use tidewire_cluster::Cluster;
+use tidewire_edge::base::{Counts, NodeSpec, Stop};
+use tidewire_edge::kinds::ingress::mqtt::Mqtt;
+use tidewire_edge::kinds::kind::{
+    KindHooks, NodeKind, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread,
+};
+use tidewire_edge::kinds::params;
+use tidewire_edge::kinds::params::Declared;
+use tidewire_edge::kinds::shared::access::{Access, HttpAddress};
+use tidewire_edge::kinds::shared::cluster::ClusterParams;
+use tidewire_edge::kinds::shared::retention::RetentionParams;
+use tidewire_edge::kinds::shared::store::{self, AfterClose};
 use tidewire_graph::Class;
 use tidewire_store::store::disk_bytes;
 
 use self::brokers::{BrokerParams, Subscription};
 use self::report::{ServerReporter, StoreStats};
-use super::ingress::mqtt::Mqtt;
-use super::kind::{
-    KindHooks, NodeKind, NodeRole, Placement, ResourceProfile, StopPhase, UrgentThread,
-};
-use super::params::{self, Declared};
-use super::shared::cluster::ClusterParams;
-use super::shared::database::{self, AfterClose, Database, DatabaseConfig};
-use super::shared::http::{Access, HttpAddress};
-use super::shared::retention::{RetentionParams, StoragePolicy};
-use crate::base::{Counts, NodeSpec, Stop};
+use super::shared::cluster;
+use super::shared::database::{self, Database, DatabaseConfig};
+use super::shared::policy::StoragePolicy;
 
 pub static KIND: NodeKind = NodeKind {
-    name: "serve",
+    name: tidewire_edge::kinds::SERVE,
     summary: "Runs the time-series database, written and queried over HTTP",
     command: Some("serve"),
     params: Params::keys,
@@ -98,9 +102,9 @@ impl Params {
 
     /// Checks all parameters, and returns the policy that it has parsed on the way.
     fn check(&self) -> anyhow::Result<StoragePolicy> {
-        self.replication.check()?;
+        cluster::check(&self.replication)?;
         self.subscription()?;
-        Ok(self.retention.parse()?)
+        Ok(StoragePolicy::parse(&self.retention)?)
     }
 
     fn database_config(&self, address: HttpAddress, policy: StoragePolicy) -> DatabaseConfig<'_> {
@@ -200,9 +204,9 @@ fn serve(
     reporter.provide_fixed(counts, stats.clone());
 
     if will_reopen {
-        database::wait_until_unshared(&store, stop);
+        store::wait_until_unshared(&store, stop);
     }
-    database::close(store)?;
+    store::close(store)?;
     stats.bytes_on_disk = disk_bytes(&params.dir);
     reporter.provide_fixed(counts, stats);
 

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidewire_cluster::View;
+use tidewire_edge::base::{Counts, Report, output};
 use tidewire_server::MetricSource;
 use tidewire_store::Store;
 
 use super::brokers::Subscription;
-use crate::base::{Counts, Report, neighbour, output};
-use crate::kinds::shared::cluster;
 use crate::kinds::shared::rules::RowRules;
+use crate::kinds::shared::{cluster, metrics};
 
 /// Measuring a store walks over its files, so it is done at most this often.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
@@ -89,7 +89,7 @@ pub fn metric_source(
 ) -> MetricSource {
     MetricSource::new(move || {
         let broker_metrics = subscription.as_ref().map(Subscription::metrics).unwrap_or_default();
-        [neighbour::metrics(&counts.neighbours()), rules.metrics(), broker_metrics].concat()
+        [metrics::of_nodes(&counts.neighbours()), rules.metrics(), broker_metrics].concat()
     })
 }
 

@@ -12,6 +12,7 @@ use tidewire_alert::service::{AlertService, ServiceOptions, Silence};
 use tidewire_alert::{Rules, RulesError};
 use tidewire_bus::Participant;
 use tidewire_cluster::View;
+use tidewire_edge::kinds::kind::ParamMap;
 use tidewire_graph::Problem;
 use tidewire_query::Engine;
 use tidewire_server::Metric;
@@ -19,8 +20,7 @@ use tidewire_server::alerting::{self, Alerting};
 use tidewire_store::Store;
 use tidewire_store::replication::shards::Shards;
 
-use crate::base::recording::WHOLE_RECORDING;
-use crate::kinds::kind::ParamMap;
+use crate::recording::WHOLE_RECORDING;
 
 /// What a server's alerting needs besides the store.
 #[derive(Default)]

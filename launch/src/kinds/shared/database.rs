@@ -3,36 +3,32 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context;
 use tidewire_cluster::Cluster;
+use tidewire_edge::base::NodeSpec;
+use tidewire_edge::kinds::kind::{LaunchContext, ParamMap};
+use tidewire_edge::kinds::shared::access::{Access, HttpAddress};
+use tidewire_edge::kinds::shared::cluster::ClusterParams;
+use tidewire_edge::kinds::shared::retention::{Limits, MaxAges};
+use tidewire_edge::kinds::shared::store;
 use tidewire_graph::Problem;
 use tidewire_query::ShardWorker;
 use tidewire_query::rollup::BackgroundBuilder;
-use tidewire_store::{Scrub, Store, StoreError};
+use tidewire_store::{Scrub, Store};
 use tidewire_tiers::{Mover, TIERS};
 
-use super::cluster::ClusterParams;
-use super::http::{self, Access, HttpAddress, HttpListener};
+use super::http::{self, HttpListener};
 use super::import::ImportService;
-use super::retention::{self, MaxAges, StoragePolicy};
+use super::policy::StoragePolicy;
 use super::rules::RowRules;
 use super::settings::{OwnOptions, RecorderSettings};
-use super::{memory_limit, tier};
-use crate::base::recording::companions;
-use crate::base::{NodeSpec, Stop};
-use crate::kinds::kind::{LaunchContext, ParamMap};
+use super::{cluster, tier};
+use crate::recording::companions;
 
 /// How long a starting member catches up with the leader before it serves clients.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A wait for the last users of a store is logged after this time.
-const USUAL_RELEASE_TIME: Duration = Duration::from_secs(2);
-
-/// The longest wait for the last users of a store. One entry of the Raft log, such as a large
-/// DELETE, can take long. After this time, the attempt to open the recording again fails.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub struct DatabaseConfig<'a> {
     pub dir: &'a Path,
@@ -68,14 +64,6 @@ pub struct BackgroundTasks {
     _shard_worker: Option<ShardWorker>,
 }
 
-/// What a node does once it has closed its recording.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum AfterClose {
-    Exit,
-    /// The cluster has made a change that takes effect only when the recording is opened.
-    Reopen,
-}
-
 /// The errors in the files that a node's parameters name.
 pub fn check_files(_: &LaunchContext, params: &ParamMap) -> Vec<Problem> {
     [super::rules::check_file(params), super::alerts::check_file(params)].concat()
@@ -98,16 +86,12 @@ pub fn open(spec: &NodeSpec, config: DatabaseConfig) -> anyhow::Result<Database>
 
     // This installs the files that another member may have sent, so it precedes the opening.
     Cluster::prepare_tiered(dir, TIERS)?;
-    let mut options = memory_limit::fit(replication.store_options(), spec.resources.memory);
-    if let Some(commit_ms) = config.commit_ms {
-        options.commit_interval = Duration::from_millis(commit_ms);
-    }
     let verb = if records_topics { "record into" } else { "serve" };
-    let store = Store::open_tiered(dir, options, TIERS)
+    let store = store::open(spec, dir, cluster::store_options(&replication), config.commit_ms)
         .with_context(|| format!("cannot {verb} {}", dir.display()))?;
 
     let own_options = OwnOptions {
-        keep: policy.keep,
+        keep: policy.limits.keep.clone(),
         rollups: policy.rollups,
         rules_file: config.rules,
         rules,
@@ -120,7 +104,7 @@ pub fn open(spec: &NodeSpec, config: DatabaseConfig) -> anyhow::Result<Database>
     let store = Arc::new(store);
 
     let url = listener.as_ref().map(HttpListener::url).unwrap_or_default();
-    let cluster = replication.start(&store, url, &settings, records_topics)?;
+    let cluster = cluster::start(&replication, &store, url, &settings, records_topics)?;
     let shard_worker = ShardWorker::start(&store);
     if let Some(cluster) = &cluster {
         tidewire_backup::serve_checkpoints_with(&store, companions());
@@ -131,7 +115,7 @@ pub fn open(spec: &NodeSpec, config: DatabaseConfig) -> anyhow::Result<Database>
     }
 
     // The ages are read again: if catching up has shown them to be outdated, they delete nothing.
-    let retention = retention::for_store(settings.keep(), policy.max_size, policy.min_free);
+    let retention = Limits { keep: settings.keep(), ..policy.limits }.into();
     let background = BackgroundTasks {
         _imports: ImportService::start(&store, &settings.rules, config.rules),
         _rollups: settings.rollups.start(&store, retention)?,
@@ -148,24 +132,4 @@ pub fn open(spec: &NodeSpec, config: DatabaseConfig) -> anyhow::Result<Database>
             .with_units(settings.rules.clone())
     });
     Ok(Database { background, cluster, store, settings, listener })
-}
-
-/// Closes a store, or syncs it if it is still shared. Either way all its data is on disk.
-pub fn close(store: Arc<Store>) -> Result<(), StoreError> {
-    match Arc::try_unwrap(store) {
-        Ok(store) => store.close(),
-        Err(store) => store.sync().map(drop),
-    }
-}
-
-/// Waits for work that has outlived its server or cluster. While that holds the store, the
-/// recording cannot be opened again.
-pub fn wait_until_unshared(store: &Arc<Store>, stop: &Stop) {
-    let began = Instant::now();
-    let is_unshared = || Arc::strong_count(store) == 1;
-    stop.wait_or(|| is_unshared() || began.elapsed() > USUAL_RELEASE_TIME);
-    if !is_unshared() {
-        tracing::warn!("the recording is opened again once the work that still uses it has ended");
-        stop.wait_or(|| is_unshared() || began.elapsed() > RELEASE_TIMEOUT);
-    }
 }

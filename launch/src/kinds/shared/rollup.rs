@@ -9,12 +9,11 @@ use std::time::Duration;
 use anyhow::Context;
 use serde::Deserialize;
 use serde_json::Value;
+use tidewire_edge::kinds::shared::retention;
 use tidewire_graph::parse_duration;
 use tidewire_query::rollup::{BackgroundBuilder, Spec};
 use tidewire_store::Store;
 use tidewire_store::tables::Retention;
-
-use super::retention;
 
 const EXAMPLE: &str = "write cpu*=1m:5y for windows of a minute that are kept for 5 years";
 

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
+use tidewire_edge::kinds::kind::ParamMap;
 use tidewire_graph::Problem;
 use tidewire_rules::{Count, RuleEngine, Rules, RulesError};
 use tidewire_server::Metric;
 use tidewire_store::{Store, TableName};
 
-use crate::base::neighbour::label;
-use crate::kinds::kind::ParamMap;
+use super::metrics::label;
 
 /// The active rules, if there are any.
 #[derive(Clone, Default)]

@@ -19,16 +19,16 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidewire_cluster::{Cluster, Gossip, WantedSharding};
+use tidewire_edge::kinds::shared::cluster::ClusterParams;
+use tidewire_edge::kinds::shared::retention::MaxAges;
 use tidewire_store::files::{OsFiles, make_root, replace};
 use tidewire_store::json;
 use tidewire_store::replication::shards::Sharding;
 use tidewire_store::store::now_ns;
 
-use super::cluster::ClusterParams;
-use super::retention::MaxAges;
 use super::rollup::Rollups;
 use super::rules::{self, RowRules};
-use super::sharding;
+use super::{cluster, sharding};
 
 const EVENTS: &str = "events";
 const KEEP: &str = "keep";
@@ -58,7 +58,7 @@ impl OwnOptions<'_> {
             (ROLLUP, self.rollups.export()),
             (RULES, rules::export(self.rules_file)?),
         ];
-        options.extend(replication.sharding()?.export());
+        options.extend(cluster::sharding(replication)?.export());
         Ok(options.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
     }
 }

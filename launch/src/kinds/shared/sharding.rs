@@ -5,10 +5,9 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tidewire_edge::kinds::params::{InOption, OptionError};
 use tidewire_graph::parse_duration;
 use tidewire_store::replication::shards::{HashFunction, KeyRule, Sharding};
-
-use crate::kinds::params::{InOption, OptionError};
 
 const KEY: &str = "shard-key";
 const HASH: &str = "shard-hash";

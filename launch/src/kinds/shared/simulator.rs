@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 use tidewire_bus::Participant;
+use tidewire_edge::base::{Counts, NodeSpec, Report, TopicReport, bus, time};
+use tidewire_edge::kinds::kind::KindHooks;
+use tidewire_edge::kinds::params;
 use tidewire_sim::{Stats, Wiring};
-
-use crate::base::{Counts, NodeSpec, Report, TopicReport, bus, time};
-use crate::kinds::kind::KindHooks;
-use crate::kinds::params;
 
 params::declare! {
     /// Parameters of every simulator.

@@ -7,10 +7,9 @@ use anyhow::Context;
 use serde::Deserialize;
 use serde_json::Value;
 use tidewire_cluster::Cluster;
+use tidewire_edge::kinds::shared::retention;
 use tidewire_store::Store;
 use tidewire_tiers::{Manifest, Mover, TieringPolicy};
-
-use super::retention;
 
 /// A location and an age: `s3://plant/line1=30d`, or the same as a map.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,6 +13,7 @@ use datafusion::execution::memory_pool::{FairSpillPool, MemoryConsumer, MemoryRe
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use rustix::fs::{FlockOperation, flock};
 use tempfile::TempDir;
+pub use tidewire_log::files::spill_directory;
 
 use crate::error::QueryError;
 
@@ -106,17 +107,6 @@ fn has_only_spill_files(dir: &Path) -> bool {
 
 fn name_starts_with(entry: &DirEntry, prefix: &str) -> bool {
     entry.file_name().to_string_lossy().starts_with(prefix)
-}
-
-/// Where queries put their temporary files: in `TMPDIR`, or else in `/var/tmp`, since `/tmp` is in
-/// memory on many systems.
-pub fn spill_directory() -> PathBuf {
-    let on_disk = PathBuf::from("/var/tmp");
-    if std::env::var_os("TMPDIR").is_none() && on_disk.is_dir() {
-        on_disk
-    } else {
-        std::env::temp_dir()
-    }
 }
 
 /// Half of the available memory, within the limits of the cgroup.

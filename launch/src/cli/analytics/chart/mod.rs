@@ -16,7 +16,7 @@ const BLOCK_STEPS: f64 = 7.0;
 
 /// The width of a chart on standard output.
 pub fn width() -> usize {
-    crate::base::output::columns().min(MAX_WIDTH)
+    tidewire_edge::base::output::columns().min(MAX_WIDTH)
 }
 
 /// One field over time. Times are ns since the Unix epoch, ascending.

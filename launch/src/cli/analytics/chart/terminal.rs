@@ -3,8 +3,9 @@
 //! Each character is a *cell* of 2 × 4 dots. Positions `x` and `y` count dots from the top left. A
 //! cell has only one colour, so whole columns of cells are coloured.
 
+use tidewire_edge::base::output::{BOLD, CYAN, DIM, RED, paint, plain};
+
 use super::{Axes, Chart, format_time, short};
-use crate::base::output::{BOLD, CYAN, DIM, RED, paint, plain};
 
 /// The width of the value labels, in characters.
 const MARGIN: usize = 9;

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
-use crate::base::Bus;
-use crate::base::time::TimeRange;
+use tidewire_edge::base::Bus;
+use tidewire_edge::base::time::TimeRange;
+use tidewire_edge::cli::foreground::TimeLimit;
+
 use crate::cli::analytics::machines::MachineColumns;
-use crate::cli::foreground::TimeLimit;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::detect;
 

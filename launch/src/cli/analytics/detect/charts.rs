@@ -5,10 +5,11 @@
 
 use std::path::Path;
 
+use tidewire_edge::base::output;
+use tidewire_edge::base::output::count;
 use tidewire_novelty::Finding;
 
 use super::results::MAX_SHOWN;
-use crate::base::output::{self, count};
 use crate::cli::analytics::chart::{self, Chart, Mark, Page, terminal};
 use crate::cli::analytics::incident::show::format_duration;
 use crate::cli::analytics::series::SeriesTable;

@@ -8,12 +8,12 @@ use std::path::Path;
 use serde_json::{Value as Json, json};
 use tidewire_detect::incident::Incidents;
 use tidewire_detect::{DetectOptions, RowScan};
+use tidewire_edge::base::output::count;
+use tidewire_edge::base::{Progress, output};
 use tidewire_novelty::{FieldOptions, Finding, Kind};
 
 use super::results::{self, MAX_SHOWN, likeness_json};
 use super::{Args, charts};
-use crate::base::Progress;
-use crate::base::output::{self, count};
 use crate::cli::analytics::input;
 use crate::cli::analytics::series::{self, SeriesTable};
 

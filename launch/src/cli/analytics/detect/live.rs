@@ -10,16 +10,16 @@ use std::sync::mpsc::Sender;
 use serde_json::json;
 use tidewire_detect::incident::{Incident, Notice, Verdict};
 use tidewire_detect::{Near, Phase};
+use tidewire_edge::base::output::{YELLOW, count, paint};
+use tidewire_edge::base::{Counts, NodeSpec, Report, Stop, output};
+use tidewire_edge::cli::foreground;
+use tidewire_edge::kinds::params::Declared;
 
 use super::{Args, results};
-use crate::base::output::{self, YELLOW, count, paint};
-use crate::base::{Counts, NodeSpec, Report, Stop};
 use crate::cli::analytics::chart::{last_value, sparklines};
 use crate::cli::analytics::incident::show;
 use crate::cli::analytics::input;
-use crate::cli::foreground;
 use crate::kinds::detect;
-use crate::kinds::params::Declared;
 
 /// What the command prints of the notices.
 #[derive(Clone, Copy, PartialEq)]

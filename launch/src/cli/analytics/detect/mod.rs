@@ -12,9 +12,10 @@ mod results;
 
 use std::path::Path;
 
+use tidewire_edge::base::{error, output};
+
 pub use self::args::Args;
 use super::input::is_table;
-use crate::base::{error, output};
 use crate::cli::recording::import_cache;
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use anyhow::Context;
 use tidewire_detect::incident::{Incident, Notice};
 use tidewire_detect::{DetectOptions, DetectStats, ModelRef, Near, Phase};
+use tidewire_edge::base::output::count;
+use tidewire_edge::base::{error, output};
 use tidewire_models::Model;
 use tidewire_types::event::Anomaly;
 
 use super::{Args, results};
-use crate::base::error;
-use crate::base::output::{self, count};
 use crate::cli::analytics::input::is_table;
 use crate::cli::analytics::machines::table_of_file;
 

@@ -7,11 +7,12 @@
 use serde_json::{Value, json};
 use tidewire_detect::incident::{Incident, Incidents, Verdict, kind_of};
 use tidewire_detect::{Near, StateDir};
+use tidewire_edge::base::output;
+use tidewire_edge::base::output::{DIM, number, paint};
 use tidewire_novelty::Likeness;
 use tidewire_types::event::Anomaly;
 
 use super::Args;
-use crate::base::output::{self, DIM, number, paint};
 use crate::cli::analytics::chart::{last_value, sparklines};
 use crate::cli::analytics::incident::show;
 

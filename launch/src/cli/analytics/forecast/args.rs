@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use tidewire_detect::{ForecastNodeOptions, ForecastSetup};
+use tidewire_edge::base::time::TimeRange;
+use tidewire_edge::base::{Bus, Usage};
+use tidewire_edge::cli::foreground::TimeLimit;
 
-use crate::base::time::TimeRange;
-use crate::base::{Bus, Usage};
 use crate::cli::analytics::machines::MachineColumns;
-use crate::cli::foreground::TimeLimit;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::forecast;
 

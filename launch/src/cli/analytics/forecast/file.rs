@@ -7,13 +7,13 @@
 use std::path::Path;
 
 use tidewire_detect::forecast_sample;
+use tidewire_edge::base::output::count;
+use tidewire_edge::base::{Progress, output};
 use tidewire_forecast::{Earned, ForecastOptions, Grid, GridForecaster, forward_fill};
 use tidewire_models::network::Mixer;
 use tidewire_types::event::Forecast;
 
 use super::{Args, show};
-use crate::base::Progress;
-use crate::base::output::{self, count};
 use crate::cli::analytics::chart::{self, Chart, Page, terminal};
 use crate::cli::analytics::input;
 use crate::cli::analytics::series::{self, SeriesTable};

@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use serde_json::json;
+use tidewire_edge::base::{Counts, NodeSpec, Progress, Report, Screen, Stop, output};
+use tidewire_edge::cli::foreground;
 use tidewire_types::event::Forecast;
 
 use super::{Args, show};
-use crate::base::{Counts, NodeSpec, Progress, Report, Screen, Stop, output};
-use crate::cli::foreground;
 use crate::kinds::forecast;
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {

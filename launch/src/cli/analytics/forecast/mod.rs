@@ -13,9 +13,9 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use tidewire_detect::DetectStats;
+use tidewire_edge::base::{Usage, error};
 
 pub use self::args::Args;
-use crate::base::{Usage, error};
 use crate::cli::recording::import_cache;
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {

@@ -5,9 +5,9 @@
 //! last value.
 
 use serde_json::{Value as Json, json};
+use tidewire_edge::base::output;
 use tidewire_types::event::Forecast;
 
-use crate::base::output;
 use crate::cli::analytics::chart::Prediction;
 
 pub const HEADERS: [&str; 8] =

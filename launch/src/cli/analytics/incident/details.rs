@@ -9,15 +9,15 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use tidewire_capture::snapshots::Snapshot;
 use tidewire_detect::StateDir;
+use tidewire_edge::base::output;
+use tidewire_edge::cli::recording::snapshot;
+use tidewire_edge::kinds::shared::snapshots;
 use tidewire_idl::{InstanceState, TypeSupport};
 use tidewire_store::StoreReader;
 use tidewire_tiers::TIERS;
 use tidewire_types::event::{Incident, IncidentExplanation};
 
 use super::{Detector, DetectorConnection, show, unknown_incident};
-use crate::base::output;
-use crate::cli::recording::snapshot;
-use crate::kinds::shared::snapshots;
 
 #[derive(Debug, clap::Args)]
 pub struct ShowArgs {

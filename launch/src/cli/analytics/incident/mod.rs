@@ -14,10 +14,10 @@ use anyhow::{Context, anyhow};
 use tidewire_bus::{Participant, Reader};
 use tidewire_detect::StateDir;
 use tidewire_detect::incident::{self, Review};
+use tidewire_edge::base::{Bus, output};
 use tidewire_idl::nearest;
 use tidewire_types::event::{Incident, IncidentReview, Verdict};
 
-use crate::base::{Bus, output};
 use crate::kinds::shared::review;
 
 /// How long to wait for a detector, and for its confirmation.

@@ -4,9 +4,8 @@
 //! earlier incident like it, and the *verdict* is a user's review.
 
 use serde_json::{Value, json};
+use tidewire_edge::base::output;
 use tidewire_types::event::{Incident, IncidentExplanation, IncidentField, Verdict};
-
-use crate::base::output;
 
 /// A line of text names at most this many fields.
 const MAX_SHOWN_FIELDS: usize = 4;

@@ -11,16 +11,16 @@ mod rows;
 
 use std::path::{Path, PathBuf};
 
+use rows::only_table;
 use tidewire_csv::{Options, Reading};
+use tidewire_edge::base::{Progress, Usage, output};
 use tidewire_files::rows::{Kind, Survey};
 use tidewire_models::Model;
 use tidewire_store::StoreReader;
 use tidewire_tiers::TIERS;
 use tidewire_types::line::read_tags;
 
-use crate::base::{Progress, Usage, output};
 use crate::cli::recording::import_cache;
-use rows::only_table;
 
 /// The option that names the columns of a file's machines.
 #[derive(Debug, clap::Args)]

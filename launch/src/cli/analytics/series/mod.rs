@@ -13,6 +13,7 @@ use std::path::Path;
 use anyhow::Context;
 use tidewire_csv::{Cell, CsvError, Kind, Line, Reading};
 use tidewire_detect::is_measurement;
+use tidewire_edge::base::output;
 use tidewire_files::rows::{Imported, Rejected};
 use tidewire_forecast::Zone;
 
@@ -21,7 +22,6 @@ use self::table::SeriesRow;
 pub use self::table::SeriesTable;
 use super::input::point_column;
 use super::machines::{self, MachineColumns};
-use crate::base::output;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::forecast::time_zone;
 

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::{Map, Value};
+use tidewire_edge::base::output;
+use tidewire_edge::kinds::params::Declared;
 use tidewire_idl::TypeRegistry;
 use tidewire_sim::csv::columns::member_name;
 use tidewire_sim::csv::{Options, Preview};
 
-use crate::base::output;
 use crate::kinds::csv::CsvFormat;
-use crate::kinds::params::Declared;
 
 /// Topics that the other nodes write.
 const TAKEN_TOPICS: [&str; 4] = ["anomaly", "incident", "incident_explanation", "incident_review"];

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use serde_json::{Map, Value};
+use tidewire_edge::base::output::shell_word;
+use tidewire_edge::base::{Remedy, output};
 use tidewire_files::{Draft, TempSpace};
 
 use super::{Args, csv, exists_already};
-use crate::base::Remedy;
-use crate::base::output::{self, shell_word};
 
 /// Writes the CSV file beside the launch file. Returns its path and the options that read it.
 pub fn table(args: &Args, launch_file: &Path) -> anyhow::Result<(PathBuf, Map<String, Value>)> {

@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
+use tidewire_edge::base::output;
+use tidewire_edge::base::output::plain;
 
 use super::{Args, refuse_csv_options, refuse_existing, up_command, write};
-use crate::base::output::{self, plain};
 
 pub const NAME: &str = "fleet";
 

@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use serde_json::json;
+use tidewire_edge::base::output::{plain, shell_word};
+use tidewire_edge::base::{Remedy, Usage, output, stdio};
 
-use crate::base::output::{self, plain, shell_word};
-use crate::base::{Remedy, Usage, stdio};
 use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;
 

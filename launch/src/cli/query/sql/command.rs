@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::base::{Usage, output, time};
+use tidewire_edge::base::{Usage, output, time};
 
 /// The synopsis and the description of each command, for help and tab completion.
 pub const COMMAND_HELP: [(&str, &str); 13] = [

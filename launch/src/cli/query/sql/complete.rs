@@ -11,12 +11,13 @@ use rustyline::highlight::Highlighter;
 use rustyline::hint::Hinter;
 use rustyline::validate::Validator;
 use rustyline::{Context, Helper};
+use tidewire_edge::base::output;
+use tidewire_edge::base::output::plain;
 use tidewire_query::ROLLUP;
 
 use super::command::COMMAND_HELP;
 use super::source::QuerySource;
 use super::split::unclosed_start;
-use crate::base::output::{self, plain};
 
 const KEYWORDS: &str = "SELECT FROM WHERE GROUP BY ORDER HAVING LIMIT OFFSET AS ON USING JOIN \
      LEFT INNER FULL CROSS ASOF MATCH_CONDITION WITH UNION ALL DISTINCT AND OR NOT NULL IS IN \

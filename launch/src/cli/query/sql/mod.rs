@@ -19,12 +19,12 @@ use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 use rustyline::{CompletionType, Config, Editor};
 use signal_hook::consts::{SIGINT, SIGTERM};
+use tidewire_edge::base::{Usage, output, process};
 
 use self::complete::NameCompleter;
 use self::shell::Shell;
 use self::source::{QuerySource, SourceArgs};
 use super::{Format, clean_up_on_signals};
-use crate::base::{Usage, output, process};
 
 /// A terminal shows at most this many rows of a result.
 const MAX_TERMINAL_ROWS: usize = 1000;

@@ -7,6 +7,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
+use tidewire_edge::base::{AlreadyReported, Screen, Usage, error, output};
 use tidewire_query::{Format, ROLLUP, Table};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
@@ -15,7 +16,6 @@ use super::command::{self, ShellCommand};
 use super::show;
 use super::source::{self, QuerySource};
 use super::split::{ShellInput, split, unclosed_start};
-use crate::base::{AlreadyReported, Screen, Usage, error, output};
 
 pub struct Shell {
     /// Lets the shell wait for a result and for Ctrl-C at once.

@@ -6,13 +6,13 @@ use std::fmt::Write;
 use std::io::{self, IsTerminal};
 
 use serde_json::Value;
+use tidewire_edge::base::output::{plain, plain_lines};
+use tidewire_edge::base::table::Column;
+use tidewire_edge::base::wrap::{width, wrap};
+use tidewire_edge::base::{Usage, output};
 use tidewire_query::arrow::datatypes::DataType;
 use tidewire_query::{Format, Table};
 
-use crate::base::Usage;
-use crate::base::output::{self, plain, plain_lines};
-use crate::base::table::Column;
-use crate::base::wrap::{width, wrap};
 use crate::cli::analytics::chart::{self, Chart, terminal};
 
 /// The most charts that are drawn for one result.

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use anyhow::Context;
 use tidewire_client::{Client, ClientError, ClientOptions};
+use tidewire_edge::base::Usage;
 use tidewire_graph::parse_size;
 use tidewire_query::{Engine, Format, QueryError, Table};
 use tokio::sync::oneshot;
 
-use crate::base::Usage;
-use crate::base::recording::WHOLE_RECORDING;
 use crate::cli::recording::import_cache;
+use crate::recording::WHOLE_RECORDING;
 
 /// The client waits slightly longer than the server's own query timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(330);

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
+use tidewire_edge::cli::recording::period::Period;
 use tidewire_qos::names::matches;
 use tidewire_store::StoreReader;
 use tidewire_tiers::TIERS;
 
 use super::encode::Format;
-use crate::cli::recording::period::Period;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire export -d run1 -o run1.mcap\n  \
@@ -45,7 +45,7 @@ impl Args {
     /// Opens the recording, in the order of `--order` or else the usual one for the selected
     /// topics.
     pub fn open_recording(&self) -> anyhow::Result<StoreReader> {
-        crate::base::shards::warn_if_share(&self.dir);
+        tidewire_edge::base::shards::warn_if_share(&self.dir);
         let mut reader = StoreReader::open_tiered(&self.dir, TIERS)?;
         let usual = || reader.usual_order(|topic| self.selects(topic));
         reader.set_order(self.period.order().unwrap_or_else(usual));

@@ -6,6 +6,7 @@
 use std::collections::{BTreeSet, HashSet};
 use std::io::{self, Write};
 
+use tidewire_edge::base::output;
 use tidewire_line::{FieldValue, Line, NANOSECONDS};
 use tidewire_query::arrow::array::{Array, AsArray, RecordBatch};
 use tidewire_query::arrow::datatypes::{
@@ -16,7 +17,6 @@ use tidewire_query::arrow::util::display::array_value_to_string;
 use tidewire_store::Decimal;
 
 use super::columns::{is_decimal, is_tag};
-use crate::base::output;
 
 /// Writes the lines of one measurement, after a header that gives the unit of their timestamps.
 pub struct LineEncoder {

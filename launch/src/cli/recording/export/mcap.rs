@@ -4,13 +4,13 @@
 
 use anyhow::Context;
 use serde_json::json;
+use tidewire_edge::base::output::count;
+use tidewire_edge::base::{Progress, output};
 use tidewire_files::Export;
 use tidewire_store::StoreReader;
 
 use super::args::Args;
 use super::patterns;
-use crate::base::Progress;
-use crate::base::output::{self, count};
 use crate::cli::recording::import_report::{left_out_json, print_left_out};
 
 pub fn export(args: &Args, json: bool) -> anyhow::Result<()> {

@@ -12,13 +12,13 @@ mod patterns;
 mod rerun;
 mod rows;
 
+use tidewire_edge::base::{Usage, stdio};
 use tidewire_store::StoreReader;
 use tidewire_tiers::TIERS;
 
 pub use self::args::Args;
 use self::encode::Format;
 use super::import_cache;
-use crate::base::{Usage, stdio};
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let is_printed = stdio::is_output(&args.output);

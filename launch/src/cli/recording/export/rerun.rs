@@ -4,13 +4,13 @@
 use anyhow::Context;
 use parking_lot::Mutex;
 use serde_json::json;
+use tidewire_edge::base::output::count;
+use tidewire_edge::base::{Progress, output};
 use tidewire_viewer::Recorded;
 
 use super::args::Args;
 use super::rows;
-use crate::base::Progress;
-use crate::base::output::{self, count};
-use crate::base::recording::WHOLE_RECORDING;
+use crate::recording::WHOLE_RECORDING;
 
 /// Writes the file, and says what it holds and lacks.
 pub fn export(args: &Args, json: bool) -> anyhow::Result<()> {

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use serde_json::json;
+use tidewire_edge::base::output::count;
+use tidewire_edge::base::{Progress, error, output};
 use tidewire_files::Draft;
 use tidewire_query::arrow::datatypes::Schema;
 use tidewire_query::{Engine, ReadScope, TableHandle};
@@ -18,9 +20,7 @@ use super::args::Args;
 use super::columns::{is_decimal, with_tags_marked};
 use super::encode::{Format, RowWriter};
 use super::patterns;
-use crate::base::output::{self, count};
-use crate::base::recording::WHOLE_RECORDING;
-use crate::base::{Progress, error};
+use crate::recording::WHOLE_RECORDING;
 
 struct ExportedFile {
     file: PathBuf,

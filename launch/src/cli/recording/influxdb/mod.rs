@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use anyhow::Context;
 use tidewire_client::{Client, ClientError, ClientOptions};
+use tidewire_edge::base::{AlreadyReported, Progress, Remedy, Usage, output, shards};
 use tidewire_files::rows::influx::copy::{CopyError, Plan, Position, Selection, Source};
 use tidewire_store::{Store, StoreOptions};
 use tidewire_text::duration::Backoff;
 use tidewire_tiers::TIERS;
+use url::InfluxUrl;
 
 use super::{import, interrupt};
-use crate::base::{AlreadyReported, Progress, Remedy, Usage, output, shards};
-use url::InfluxUrl;
 
 /// InfluxDB sends nothing while it counts a window.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(300);

@@ -4,10 +4,10 @@
 //! sum of its values.
 
 use serde_json::{Value as Json, json};
+use tidewire_edge::base::output;
+use tidewire_edge::base::output::count;
 use tidewire_files::rows::influx::copy::{Compared, Copied, CopiedTable, Tally};
 use tidewire_store::Value;
-
-use crate::base::output::{self, count};
 
 pub fn print(copied: &Copied, server: &str) {
     let mut rows = Vec::new();

@@ -4,8 +4,7 @@
 //! No error repeats the text, because it may hold a password.
 
 use percent_encoding::percent_decode_str;
-
-use crate::base::Usage;
+use tidewire_edge::base::Usage;
 
 const DEFAULT_PORT: u16 = 8086;
 

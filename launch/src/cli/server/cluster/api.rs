@@ -10,11 +10,10 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use serde::Deserialize;
 use tidewire_client::{Client, Precision};
+use tidewire_edge::base::{Remedy, output};
+use tidewire_edge::kinds::ingress::upstream::{Sending, Upstream};
 use tidewire_server::groups::{Groups, Recorder};
 use tidewire_store::replication::Placement;
-
-use crate::base::{Remedy, output};
-use crate::kinds::ingress::upstream::{Sending, Upstream};
 
 pub const CLUSTER_ROUTE: &str = "/api/v1/cluster";
 

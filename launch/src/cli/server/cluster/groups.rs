@@ -3,10 +3,10 @@
 //! The *shard map* gives each group a share of the series, by a hash of their *shard key*. The
 //! *skew* says how unevenly the load is spread.
 
+use tidewire_edge::base::output;
+use tidewire_edge::base::output::plain;
 use tidewire_server::groups::{GroupReport, GroupState, Groups, MapReport};
 use tidewire_store::replication::shards::HashFunction;
-
-use crate::base::output::{self, plain};
 
 const COLUMNS: [&str; 6] = ["GROUP", "STATE", ">SHARE", ">ROWS", ">ON DISK", ">WRITES/S"];
 

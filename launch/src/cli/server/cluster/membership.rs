@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use serde_json::json;
 use tidewire_cluster::{ClusterError, is_group_name};
+use tidewire_edge::base::output::shell_word;
+use tidewire_edge::base::{Activity, Progress, Usage, output};
 use tidewire_server::groups::{GroupReport, GroupState, voters};
 use tidewire_store::replication::VolumePlacement;
 
 use super::api::{CLUSTER_ROUTE, Server};
 use super::groups;
-use crate::base::output::{self, shell_word};
-use crate::base::{Activity, Progress, Usage};
 
 /// The command for a new recorder names at most this many recorders to join.
 const MAX_SEEDS: usize = 3;

@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::Subcommand;
+use tidewire_edge::base::{Remedy, Usage};
 
 pub use self::api::Server;
-use crate::base::{Remedy, Usage};
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = "Examples:\n  tidewire cluster status --server http://127.0.0.1:8081\n  \
@@ -59,7 +59,7 @@ pub enum Command {
         #[arg(value_parser = parse_copies)]
         copies: u64,
         /// Age from which data is old, such as 7d [default: unchanged, 1d at first]
-        #[arg(long, value_name = "DURATION", value_parser = crate::base::time::duration)]
+        #[arg(long, value_name = "DURATION", value_parser = tidewire_edge::base::time::duration)]
         after: Option<Duration>,
         #[command(flatten)]
         server: Server,
@@ -155,14 +155,4 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             membership::remove_recorder(address.as_deref().unwrap_or_default(), server, json)
         }
     }
-}
-
-/// Refuses to change one replica of a cluster's recording. `instead` is the remedy.
-pub fn ensure_standalone(dir: &Path, instead: &str) -> anyhow::Result<()> {
-    if !dir.join("cluster/node.json").exists() {
-        return Ok(());
-    }
-    let message =
-        format!("{} is one replica of a cluster, and would diverge from the others", dir.display());
-    Err(anyhow!(message)).remedy(instead)
 }

@@ -9,10 +9,9 @@ use std::time::Instant;
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use tidewire_client::Client;
+use tidewire_edge::base::output::plain;
+use tidewire_edge::base::{AlreadyReported, Progress, output};
 use tidewire_store::replication::checksum::{Comparison, Difference};
-
-use crate::base::output::{self, plain};
-use crate::base::{AlreadyReported, Progress};
 
 const ROUTE: &str = "/api/v1/cluster/verify";
 

@@ -7,12 +7,12 @@
 //! `--server` that reaches the right group.
 
 use serde_json::{Value, json};
+use tidewire_edge::base::{AlreadyReported, output};
 use tidewire_server::groups::{GroupState, Groups, Recorder, voters};
 use tidewire_store::replication::Member;
 
 use super::api::{Cluster, Server, option_for_any};
 use super::groups;
-use crate::base::{AlreadyReported, output};
 
 /// The columns that the table of recorders always has.
 const COLUMNS: [&str; 5] = ["RECORDER", "STATE", "BEHIND", "ON DISK", "HTTP"];

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::json;
+use tidewire_edge::base::output;
 use tidewire_store::replication::{Placement, VolumePlacement};
 
 use super::api::{CLUSTER_ROUTE, Server};
-use crate::base::output;
 
 const DAY_S: u64 = 86_400;
 

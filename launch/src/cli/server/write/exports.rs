@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use anyhow::anyhow;
 use tidewire_client::Client;
+use tidewire_edge::base::output;
+use tidewire_edge::kinds::ingress::upstream::Sending;
 use tidewire_files::rows::influx::{Ddl, quote, unescape_quotes};
 use tidewire_line::export::{Context, Export, Part};
 
 use super::chunks::{Chunk, ChunkReader, count_line_feeds};
-use crate::base::output;
-use crate::kinds::ingress::upstream::Sending;
 
 /// Only this much of the answer to a statement is searched for an error.
 const MAX_ANSWER_BYTES: u64 = 64 << 10;

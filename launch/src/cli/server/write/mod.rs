@@ -11,15 +11,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::anyhow;
-use serde_json::json;
-use tidewire_client::{Buffer, Client, Status};
-use tidewire_line::export::Context;
-
-use crate::base::{Activity, AlreadyReported, Progress, Remedy, output, time};
-use crate::kinds::ingress::Precision;
-use crate::kinds::ingress::upstream::{Sending, Upstream};
 use chunks::ChunkReader;
 use exports::PointReader;
+use serde_json::json;
+use tidewire_client::{Buffer, Client, Status};
+use tidewire_edge::base::{Activity, AlreadyReported, Progress, Remedy, output, time};
+use tidewire_edge::kinds::ingress::Precision;
+use tidewire_edge::kinds::ingress::upstream::{Sending, Upstream};
+use tidewire_line::export::Context;
 
 const MAX_REPORTED_ERRORS: usize = 100;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

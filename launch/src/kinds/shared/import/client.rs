@@ -9,11 +9,11 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
+use tidewire_edge::base::{control, stdio};
 use tidewire_files::rows::{Kind, Rejects};
 
 use super::job::{FileOutcome, ImportOptions, PartOutcome, causes_of, error_of};
 use super::protocol::{self, FileIdentity, Reply, Request, STOPPED};
-use crate::base::{control, stdio};
 use crate::kinds::shared::rules;
 
 /// A `serve` or `record` of this machine, and what to ask of it.

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 
 use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
+use tidewire_edge::base::bus;
 use tidewire_files::rows::{self, Settings};
 use tidewire_files::{FileImport, Import, ImportError, Imported, Report};
 
-use crate::base::bus;
 use crate::kinds::csv::CsvFormat;
 
 /// The options of `tidewire import` that say how a file is read.

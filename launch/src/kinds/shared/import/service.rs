@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
+use tidewire_edge::base::{Stop, control};
 use tidewire_files::rows::Rejects;
 use tidewire_files::{Access, Job, TempSpace};
 use tidewire_store::Store;
 
 use super::job::causes_of;
 use super::protocol::{self, FileIdentity, Reply, Request, STOPPED};
-use crate::base::{Stop, control};
 use crate::kinds::shared::rules::{self, RowRules};
 
 /// A client that is suspended must not hold up the imports of others for longer.

@@ -1,0 +1,5 @@
+//! Diagnostics, shell completion and manual pages.
+
+pub mod completion;
+pub mod doctor;
+pub mod man;

@@ -1,0 +1,152 @@
+//! The program `tidewire-edge`: the common commands alone.
+//!
+//! It parses every option of theirs, so that it can refuse by name those that take the full
+//! program. Its help is the full program's, without these options and with its own name.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use tidewire_graph::GraphError;
+use tidewire_yaml::{Content, Problems, Source};
+
+use crate::base::Usage;
+use crate::base::edition::{self, EDGE};
+use crate::cli::Command;
+use crate::cli::commands::Commands;
+use crate::cli::launch::check::Findings;
+use crate::kinds::record;
+use crate::program;
+use crate::up::load;
+
+const ABOUT: &str =
+    "Tidewire for robots and gateways: record, replay, bridge and inspect telemetry.";
+
+const AFTER_HELP: &str = "Examples:\n  tidewire-edge doctor\n  tidewire-edge topic list --ros\n  \
+    tidewire-edge record --ros -d run1 --for 10s\n  \
+    tidewire-edge up fleet-robot.yaml --for 0 name:=robot1 office:=10.0.0.7:7447\n\n\
+    The full program, `tidewire`, adds queries, the dashboard, clusters, import and export, and detection. \
+    Both take the same options, launch files and recordings.\n\
+    Exit codes: 0 success, 1 failure, 2 wrong usage.";
+
+/// An example with one of these works on a file that only the full program reads.
+const FULL_ONLY_FILES: [&str; 3] = ["drive.mcap", "boards/pumps.yaml", "rules.yaml"];
+
+/// The top-level keys that mark a file of alerts, one of rules, and a board.
+const FULL_ONLY_FILE_KEYS: [&str; 4] = ["alerts", "send", "rules", "charts"];
+
+/// Runs a command line, and returns its exit code.
+pub fn run(args: Vec<OsString>) -> u8 {
+    program::run(args, |command: Command, json| {
+        if let Some(id) = given_full_only_option(&command)? {
+            let option = format!("the option --{}", id.replace('_', "-"));
+            return Err(Usage(edition::lacks(&option)).into());
+        }
+        command.run::<Command>(json)
+    })
+}
+
+impl Commands for Command {
+    fn is_launched(&self) -> bool {
+        Command::is_launched(self)
+    }
+
+    fn exit_code_is_result(&self) -> bool {
+        Command::exit_code_is_result(self)
+    }
+
+    fn check_file(file: &Path, args: &[String]) -> Result<Findings, GraphError> {
+        if has_rules_or_charts(file) {
+            let refusal = edition::lacks("alerts, rules and boards");
+            let problem = format!("{} is not a launch file, and {refusal}", file.display());
+            return Ok(Findings { problems: vec![problem], ..Findings::default() });
+        }
+        Ok(Findings::of_deployment(&load::load(file, args)?))
+    }
+
+    fn describe(root: clap::Command) -> clap::Command {
+        root.mut_subcommands(describe_command)
+            .mut_subcommand("check", |check| {
+                check.about("Check a launch file").mut_args(|arg| match arg.get_id().as_str() {
+                    "file" => arg.help("The launch file"),
+                    _ => arg,
+                })
+            })
+            .about(ABOUT)
+            .after_help(AFTER_HELP)
+    }
+}
+
+/// The ids of a command's options that take the full program.
+fn full_only_options(command: &str) -> Vec<&'static str> {
+    match command {
+        "record" => record::Params::full_only_keys().iter().map(|key| key.spec.name).collect(),
+        "up" => vec!["keep_dashboard"],
+        _ => Vec::new(),
+    }
+}
+
+/// The id of the first of [`full_only_options`] that the user has given.
+fn given_full_only_option(command: &Command) -> Result<Option<&'static str>, Usage> {
+    match command {
+        Command::Record(args) => args.params.given_full_only_key(),
+        Command::Up(args) => Ok(args.keep_dashboard.then_some("keep_dashboard")),
+        _ => Ok(None),
+    }
+}
+
+fn has_rules_or_charts(file: &Path) -> bool {
+    let Ok(source) = Source::read(file) else { return false };
+    let Ok(root) = tidewire_yaml::read(&source, Content::Value) else { return false };
+    let Some(fields) = Problems::default().map(&root, "a file") else { return false };
+    fields.get("nodes").is_none() && FULL_ONLY_FILE_KEYS.iter().any(|key| fields.get(key).is_some())
+}
+
+/// Hides what takes the full program from the help of a command and of those below it.
+fn describe_command(command: clap::Command) -> clap::Command {
+    let hidden = full_only_options(command.get_name());
+    let after_help = command.get_after_help().map(|text| own_examples(&text.to_string(), &hidden));
+    let command = command.mut_subcommands(describe_command).mut_args(|arg| {
+        if hidden.contains(&arg.get_id().as_str()) {
+            return arg.hide(true);
+        }
+        let Some(help) = arg.get_help().map(ToString::to_string) else { return arg };
+        let help = help.replace(", or a file that can be imported", "");
+        arg.help(edition::with_own_name(&help).into_owned())
+    });
+    match after_help {
+        Some(text) => command.after_help(text),
+        None => command,
+    }
+}
+
+/// The text below a command's options, with the examples that work here, under this program's name.
+fn own_examples(text: &str, hidden_options: &[&str]) -> String {
+    let is_full_only = |word: &str| match word.strip_prefix("--") {
+        Some(option) => hidden_options.contains(&option.replace('-', "_").as_str()),
+        None => FULL_ONLY_FILES.contains(&word),
+    };
+    let lines: Vec<&str> = text.lines().filter(|line| !line.split(' ').any(is_full_only)).collect();
+
+    // The files of completions and manual pages are named after the program too.
+    let text = lines.join("\n").replace("man tidewire-", "man tidewire-edge-");
+    let text = ["completions/", "/_"].iter().fold(text, |text, folder| {
+        text.replace(&format!("{folder}tidewire"), &format!("{folder}{EDGE}"))
+    });
+    edition::command_after(r"\b").replace_all(&text, format!("{EDGE} $command")).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::grammar;
+
+    #[test]
+    fn advice_is_renamed_for_exactly_the_commands_of_this_program() {
+        let root = grammar::command::<Command>();
+        let mut declared: Vec<&str> = root.get_subcommands().map(clap::Command::get_name).collect();
+        let mut listed = edition::COMMON_COMMANDS;
+        declared.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(declared, listed);
+    }
+}
