@@ -9,8 +9,7 @@ use std::process::{Child, Stdio};
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, TopicInfo};
-
-use crate::common::{
+use tidewire_tests::process::{
     command_from_line, exits_with, finish, interrupt, query, recorded_samples, sees_participant,
     stdout_of, until,
 };

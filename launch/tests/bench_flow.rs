@@ -7,8 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
-
-use crate::common::{command, exits_with, interrupt, text, until};
+use tidewire_tests::process::{command, exits_with, interrupt, text, until};
 
 /// Reports the test as skipped if `ddsperf` is not installed.
 fn has_ddsperf() -> bool {

@@ -5,7 +5,7 @@
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
 
-use crate::common::{
+use tidewire_tests::process::{
     command, command_from_line, exits_with, finish, json_of, stdout_of, text, tidewire, write_file,
 };
 

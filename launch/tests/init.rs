@@ -10,8 +10,9 @@ use std::process::{Child, Output, Stdio};
 
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
-
-use crate::common::{command, exits_with, interrupt, json_of, query, text, until, write_file};
+use tidewire_tests::process::{
+    command, exits_with, interrupt, json_of, query, text, until, write_file,
+};
 
 fn run(dir: &Path, args: &[&str]) -> Output {
     command(args).current_dir(dir).output().unwrap()

@@ -9,8 +9,7 @@ use std::process::Output;
 use serde_json::Value as Json;
 use tidewire_idl::{Sample, SampleInfo};
 use tidewire_store::{Kind, Store, StoreOptions, TableName, TopicMeta, Value};
-
-use crate::common::{command, exits_with, json_of, tidewire};
+use tidewire_tests::process::{command, exits_with, json_of, tidewire};
 
 const SECOND: i64 = 1_000_000_000;
 

@@ -6,8 +6,7 @@ use std::path::Path;
 use std::process::Output;
 
 use serde_json::Value;
-
-use crate::common::{command_from_line, exits_with, json_of, write_file};
+use tidewire_tests::process::{command_from_line, exits_with, json_of, write_file};
 
 /// Runs in `dir`, which is also the user's cache.
 fn run(dir: &Path, line: &str) -> Output {

@@ -16,10 +16,9 @@ use tidewire_idl::TypeSupport;
 use tidewire_qos::Qos;
 use tidewire_skip::{KillOnDrop, free_port};
 use tidewire_store::StoreReader;
+use tidewire_tests::process::{TIMEOUT, command, command_from_line, exits_with, stdout_of, until};
 use tidewire_types::event::{Anomaly, Incident};
 use tidewire_types::sensor::Temperature;
-
-use crate::common::{TIMEOUT, command, command_from_line, exits_with, stdout_of, until};
 
 fn start_recorder(dir: &Path, domain: u16, options: &str) -> KillOnDrop {
     let mut command = command(&["record", "--domain", &domain.to_string()]);

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Output;
 
-use crate::common::{command_from_line, exits_with, json_of, write_file};
+use tidewire_tests::process::{command_from_line, exits_with, json_of, write_file};
 
 /// 2026-01-01, in seconds since 1970.
 const FIRST_DAY: i64 = 1_767_225_600;

@@ -8,8 +8,7 @@ use std::process::{Child, Command, Output, Stdio};
 
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
-
-use crate::common::{command, exits_with, interrupt, recorded_samples, text, until};
+use tidewire_tests::process::{command, exits_with, interrupt, recorded_samples, text, until};
 
 /// Writes a launch file with a recorder that respawns, a pump with bearing faults, and an arm.
 fn write_plant_file(dir: &Path, domain: u16) -> PathBuf {

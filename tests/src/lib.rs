@@ -1,6 +1,10 @@
 //! Helpers of the end-to-end tests: the built binary, other vendors' programs, JSON lines.
 //!
-//! The tests are in `tests/tests/`, and the programs on other vendors' DDS in `tests/interop/`.
+//! The tests of the small program are in `launch/edge/tests/`, and those of the full one in
+//! `tests/tests/` and `launch/tests/`. The programs on other vendors' DDS are in `tests/interop/`.
+//!
+//! This library may use only crates that `tidewire-edge` is made of, so that `make test-edge`
+//! compiles no others.
 //!
 //! ```no_run
 //! let out = tidewire_tests::tidewire(&["--version"]).output().unwrap();
@@ -8,6 +12,11 @@
 //! ```
 
 mod child;
+// The file is shared, because a dependency on `tidewire-bench` would bring the SQL engine. Its unit
+// test runs in that crate.
+#[cfg(not(test))]
+#[path = "../../launch/bench/src/tsdb/client.rs"]
+mod client;
 mod cluster;
 mod command;
 mod datagrams;
@@ -16,21 +25,29 @@ mod help;
 pub mod interop;
 mod launched;
 mod mesh;
+pub mod mqtt;
 mod network;
 mod peer;
+pub mod process;
+pub mod recorded;
 mod recording;
+pub mod ros;
 mod server;
 mod shards;
 mod slow_link;
 
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+#[cfg(test)]
+use tidewire_bench::tsdb as client;
 use tidewire_bus::{Participant, RawWriter, WriteError, now_ns};
 
 pub use child::Child;
+pub use client::Client;
 pub use cluster::{Endpoint, FAKETIME_LIBRARY, Node, SECRET, cluster, with_secret};
 pub use command::{CommandOutput, cli, query};
 pub use datagrams::{Datagrams, rtps_ports};
@@ -40,7 +57,7 @@ pub use launched::Launched;
 pub use mesh::Mesh;
 pub use network::{HOSTS, Impairment, Namespace, TwoHosts};
 pub use peer::{Peer, TIMEOUT};
-pub use recording::{EPOCH, Recording, copy, files};
+pub use recording::{EPOCH, Recording, copy, files, make_recording};
 pub use server::Server;
 pub use shards::Groups;
 pub use slow_link::SlowLink;
@@ -51,12 +68,17 @@ pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the workspace")
 }
 
-/// The `tidewire` binary of this build.
+/// The binary under test: `tidewire-edge` in the test program `edge`, which is that of
+/// `launch/edge`, and `tidewire` in any other.
 ///
 /// # Panics
 /// It was not built: `.ci/test.sh` does that.
 pub fn binary() -> PathBuf {
-    built_program("tidewire")
+    // Cargo names a test program NAME-HASH.
+    let test_program = std::env::current_exe().expect("a test knows its own path");
+    let is_edge =
+        test_program.file_name().is_some_and(|name| name.as_bytes().starts_with(b"edge-"));
+    if is_edge { edge_binary() } else { built_program("tidewire") }
 }
 
 /// The `tidewire-edge` binary of this build.

@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use tempfile::TempDir;
 use tidewire_idl::{Encoding, Guid, InstanceState, Sample, SampleInfo, TypeSupport};
 use tidewire_store::{Store, StoreOptions, TopicMeta};
+use tidewire_types::sensor::{Temperature, Vibration};
 
 /// The source time of sample 0: 2026-01-01T00:00:00Z.
 pub const EPOCH: i64 = 1_767_225_600_000_000_000;
@@ -64,6 +66,24 @@ impl Recording {
         }
         store.sync().unwrap();
     }
+}
+
+/// Half a second of two topics: 100 vibrations, one each 5 ms, and 10 temperatures, each 50 ms.
+pub fn make_recording(dir: &TempDir) -> PathBuf {
+    let path = dir.path().join("recording");
+    let store = Recording::open(&path);
+    Recording::append(&store, "vibration", 100, 5_000_000, |i| Vibration {
+        point: "plant/pump1".into(),
+        x: i as f32,
+        y: 0.5,
+        z: -1.0,
+    });
+    Recording::append(&store, "plant/temperature", 10, 50_000_000, |i| Temperature {
+        point: if i % 2 == 0 { "plant/a, \"b\"" } else { "plant/pump1" }.into(),
+        celsius: 20.0 + i as f64,
+    });
+    store.close().unwrap();
+    path
 }
 
 /// All files below a folder, biggest first.

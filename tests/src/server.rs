@@ -5,9 +5,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-use tidewire_bench::tsdb::Client;
-
-use crate::{Child, TIMEOUT, text, tidewire};
+use crate::{Child, Client, TIMEOUT, text, tidewire};
 
 /// A `tidewire serve` on a free port.
 pub struct Server {

@@ -7,6 +7,7 @@
 //! The running program is the *peer*, which takes commands as [`NativePeer`] describes. Both sides
 //! compute sample number `i` of a type in the same way ([`Model`]), so each knows what to expect.
 
+pub mod discovered;
 mod evolve;
 mod exchange;
 mod late;

@@ -163,8 +163,8 @@ fn check_samples(tools: &DomainTools, peer: NativePeer) {
     }
     until("all samples are recorded", || recorded(&dir, "rt/chatter").len() >= 20);
     recorder.stop(libc::SIGINT);
-    let sql = "SELECT count(*) AS n, max(data) AS last FROM \"rt/chatter\"";
-    assert_eq!(crate::query(&dir, sql), json!([{ "n": 20, "last": "Hello World: 9" }]));
+    let sent: Value = (0..20).map(|i| json!({ "data": format!("Hello World: {i}") })).collect();
+    assert_eq!(crate::recorded::columns(&dir, "rt/chatter", &["data"]), sent);
 
     let echo = tools.start(&["topic", "echo", "rt/imu", "-n", "1", "--json"]);
     peer.request("await imu 1", "matched");

@@ -8,7 +8,7 @@ use std::process::Command;
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Child, Peer, TIMEOUT, root, tidewire};
 
-use super::stop;
+use super::{on_both_releases, stop};
 
 on_both_releases!(a_node_is_told_when_its_anomaly_begins_and_ends);
 

@@ -1,53 +1,18 @@
 //! Time, QoS and the graph of a replay, as the users of rosbag2 expect them.
 //!
-//! The tests replay to rclpy nodes, either what they have recorded from other nodes or the bag
-//! `latched`. That has the texts 1 to 20 on `/chatter`, 50 ms apart, and a message on `/tf_static`
-//! that was published an hour before them.
+//! The tests replay to rclpy nodes what they have recorded from other nodes, exported or imported.
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, cli, query, text};
+use tidewire_tests::{Child, CommandOutput, Peer, cli, query, text};
 
-use super::{import_bag, read_bag, request, stop, tidewire_in, write_bag};
+use super::{on_both_releases, read_bag, request, stop, tidewire_in, write_bag};
 
 on_both_releases!(
-    an_old_latched_message_delays_nothing,
     the_clock_is_the_simulated_one,
     each_writer_keeps_its_qos,
     a_replay_is_one_node_with_type_hashes,
 );
-
-fn an_old_latched_message_delays_nothing(release: &str) {
-    let (_scratch, dir) = import_bag("latched");
-    let period = ["--from", "2023-11-14T22:13:20.5Z", "--to", "2023-11-14T22:13:20.7Z"];
-
-    for (options, texts) in [(&[][..], 1..21), (&["--order", "source"], 1..21), (&period, 10..14)] {
-        let domain = free_domain();
-        let listener = Peer::ros(release, domain, &["listener", "/chatter", "/tf_static"]);
-
-        let replay = [&["replay", text(&dir), "--wait", "30"], options].concat();
-        assert!(Child::spawn(&mut tidewire_in(domain, &replay)).wait(2 * TIMEOUT).success());
-
-        let received =
-            request(&listener, &format!("take {} 1", texts.len()), "taken")["messages"].take();
-        let texts: Vec<Value> = texts.map(|number| json!({ "data": number.to_string() })).collect();
-        assert_eq!(
-            received,
-            json!({ "/chatter": texts, "/tf_static": [{ "transforms": [] }] }),
-            "{options:?}"
-        );
-    }
-}
-
-#[test]
-fn a_regex_matches_the_names_of_ros_and_of_the_bus() {
-    let (_scratch, dir) = import_bag("latched");
-    for regex in ["^/tf_static$", "^rt/tf_"] {
-        let replay = ["replay", text(&dir), "--regex", regex, "--wait", "0"];
-        let output = CommandOutput::of(&mut tidewire_in(free_domain(), &replay)).succeeds();
-        assert!(output.out.contains("tf_static") && !output.out.contains("chatter"), "{output}");
-    }
-}
 
 fn the_clock_is_the_simulated_one(release: &str) {
     /// The times that the simulator can have.

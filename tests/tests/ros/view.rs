@@ -6,7 +6,7 @@
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Child, CommandOutput, Peer, cli, text, tidewire};
 
-use super::{request, stop, tidewire_in};
+use super::{on_both_releases, request, stop, tidewire_in};
 
 on_both_releases!(rerun_has_the_pixels_points_and_transforms_that_were_published);
 

@@ -5,8 +5,7 @@ use std::fmt::Write;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::ensure;
-use tidewire_bench::tsdb::Client;
-use tidewire_tests::Server;
+use tidewire_tests::{Client, Server};
 
 const PUMPS: u64 = 100;
 const ROWS_PER_PUMP: u64 = 100;
