@@ -10,6 +10,7 @@ use tidewire_edge::base::bus::Network;
 use tidewire_edge::base::time::TimeRange;
 use tidewire_edge::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, Usage, output};
 use tidewire_edge::cli::foreground;
+use tidewire_edge::kinds;
 use tidewire_edge::kinds::params::Declared;
 use tidewire_replay::{ReplayOptions, RunOptions};
 use tidewire_tiers::TIERS;
@@ -17,7 +18,7 @@ use tidewire_viewer::Recorded;
 
 use crate::cli::recording::import_cache;
 use crate::kinds::shared::rerun;
-use crate::kinds::{self, view};
+use crate::kinds::view;
 
 /// The replay that feeds the viewer stays on this host: a recording may hold commands for a robot.
 const LOOPBACK: &str = "127.0.0.1";

@@ -12,12 +12,13 @@ use tidewire_edge::base::output::{YELLOW, paint};
 use tidewire_edge::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, output, time};
 use tidewire_edge::cli::foreground;
 use tidewire_edge::cli::foreground::TimeLimit;
+use tidewire_edge::kinds;
 use tidewire_edge::kinds::params::Declared;
 use tidewire_standing::Row;
 
 use super::sql::show::value_text;
 use crate::cli::analytics::input;
-use crate::kinds::{self, stream};
+use crate::kinds::stream;
 
 /// The prefix of the folders of temporary recordings.
 const TEMP_PREFIX: &str = "tidewire-stream-";

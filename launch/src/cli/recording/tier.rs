@@ -10,7 +10,7 @@ use anyhow::Context;
 use serde_json::json;
 use tidewire_cluster::Cluster;
 use tidewire_edge::base::edition::TierUsage;
-use tidewire_edge::base::output::{bytes, count, number};
+use tidewire_edge::base::output::{bytes, number};
 use tidewire_edge::base::shards::ensure_standalone;
 use tidewire_edge::base::{Progress, Usage, output};
 use tidewire_edge::cli::recording::info::render_tiers;

@@ -7,11 +7,11 @@ use std::path::Path;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tidewire_edge::base::{Usage, output};
 use tidewire_edge::kinds::params::Declared;
+use tidewire_edge::kinds::shared::access::Access;
 
 use crate::cli::analytics::machines;
 use crate::cli::recording::import_cache::{self, ServedCopy};
 use crate::kinds::serve::Params;
-use crate::kinds::shared::http::Access;
 
 pub struct ServedFile {
     pub copy: ServedCopy,

@@ -5,7 +5,7 @@
 //! which the next process removes.
 
 use std::fs::{self, DirEntry, File};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};

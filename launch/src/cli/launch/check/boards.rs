@@ -4,12 +4,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use tidewire_edge::kinds;
 use tidewire_edge::up::plan;
 use tidewire_graph::{Deployment, LOCAL, Problem};
 use tidewire_yaml::suggest::nearest;
 use tidewire_yaml::{Content, Problems, Source, read};
-
-use crate::kinds;
 
 /// The top-level keys of a board.
 const BOARD_KEYS: [&str; 7] = ["title", "last", "from", "to", "zone", "variables", "charts"];

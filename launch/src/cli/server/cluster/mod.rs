@@ -11,12 +11,10 @@ mod replicas;
 mod status;
 mod volumes;
 
-use std::path::Path;
 use std::time::Duration;
 
-use anyhow::anyhow;
 use clap::Subcommand;
-use tidewire_edge::base::{Remedy, Usage};
+use tidewire_edge::base::Usage;
 
 pub use self::api::Server;
 
