@@ -31,6 +31,15 @@ const AFTER_HELP: &str = "Examples:\n  tidewire-edge doctor\n  tidewire-edge top
 /// An example with one of these works on a file that only the full program reads.
 const FULL_ONLY_FILES: [&str; 3] = ["drive.mcap", "boards/pumps.yaml", "rules.yaml"];
 
+/// The names in examples that differ here. The demo needs the full program, and completions and
+/// manual pages are named after theirs.
+const OWN_FILE_NAMES: [(&str, &str); 4] = [
+    ("launch/demo.yaml", "robot.yaml"),
+    ("completions/tidewire", "completions/tidewire-edge"),
+    ("/_tidewire", "/_tidewire-edge"),
+    ("man tidewire-", "man tidewire-edge-"),
+];
+
 /// The top-level keys that mark a file of alerts, one of rules, and a board.
 const FULL_ONLY_FILE_KEYS: [&str; 4] = ["alerts", "send", "rules", "charts"];
 
@@ -127,11 +136,10 @@ fn own_examples(text: &str, hidden_options: &[&str]) -> String {
     };
     let lines: Vec<&str> = text.lines().filter(|line| !line.split(' ').any(is_full_only)).collect();
 
-    // The files of completions and manual pages are named after the program too.
-    let text = lines.join("\n").replace("man tidewire-", "man tidewire-edge-");
-    let text = ["completions/", "/_"].iter().fold(text, |text, folder| {
-        text.replace(&format!("{folder}tidewire"), &format!("{folder}{EDGE}"))
-    });
+    let mut text = lines.join("\n");
+    for (of_full, own) in OWN_FILE_NAMES {
+        text = text.replace(of_full, own);
+    }
     edition::command_after(r"\b").replace_all(&text, format!("{EDGE} $command")).into_owned()
 }
 

@@ -13,6 +13,7 @@ use tidewire_bus::{EndpointInfo, Participant, TopicInfo};
 
 use super::ros::Names;
 use super::topic::{discovery, suggest};
+use crate::base::edition::with_own_name;
 use crate::base::output::{self, GREEN, RED, YELLOW, paint, plain, plain_lines};
 use crate::base::{AlreadyReported, Bus, Stop, ros, time};
 
@@ -94,7 +95,7 @@ impl Diagnosis<'_> {
             "missing": self.missing,
             "ros_settings": self.ros_settings,
             "other_users": tidewire_bus::other_users(),
-            "unserved": why::unserved(participant, self.topic),
+            "unserved": why::unserved(participant, self.topic).as_deref().map(with_own_name),
             "lookalikes": lookalikes.iter().map(|topic| &topic.name).collect::<Vec<_>>(),
         })
     }

@@ -107,7 +107,7 @@ pub fn tier_problems(dir: &Path, progress: &mut Progress) -> anyhow::Result<Vec<
 
 pub fn problem_json(problem: &Problem) -> serde_json::Value {
     let Problem { file, offset, what, remedy } = problem;
-    json!({ "file": file, "offset": offset, "what": what, "remedy": remedy })
+    json!({ "file": file, "offset": offset, "what": what, "remedy": edition::with_own_name(remedy) })
 }
 
 /// Counts the rows that can be read. What cannot be read is among the problems already.

@@ -1,5 +1,5 @@
 # One robot of a fleet. All robots run this file, each with its own name:
-#   tidewire up FILE --for 0 name:=robot1 office:=10.0.0.7:7447
+#   tidewire-edge up FILE --for 0 name:=robot1 office:=10.0.0.7:7447
 version: 1
 
 args:

@@ -13,6 +13,7 @@ use tidewire_idl::{TypeHandle, TypeRegistry};
 use tidewire_qos::Mismatch;
 
 use super::{TYPE_LOOKUP_TIMEOUT, discovery, shared_memory, subscribe, suggest};
+use crate::base::edition::with_own_name;
 use crate::base::output::{self, RED, YELLOW, paint, plain, plain_lines};
 use crate::base::{Bus, Stop, time};
 use crate::cli::bus::ros::{Graph, Names, read_graph};
@@ -96,7 +97,7 @@ impl<'a> TopicDetails<'a> {
             type_hash,
             pairs: why::pairs_with_types(participant, topic, TYPE_LOOKUP_TIMEOUT),
             segments: participant.segments(&subscribe::raw_topic(topic))?,
-            unserved: why::unserved(participant, topic),
+            unserved: why::unserved(participant, topic).map(|advice| with_own_name(&advice).into()),
         })
     }
 

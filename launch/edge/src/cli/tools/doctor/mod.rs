@@ -67,7 +67,8 @@ struct Check {
 impl Check {
     /// A check that has passed drops its `remedy`.
     fn new(name: &'static str, verdict: Verdict, found: impl Into<String>, remedy: &str) -> Self {
-        let remedy = if verdict == Verdict::Ok { String::new() } else { remedy.to_owned() };
+        let remedy = if verdict == Verdict::Ok { "" } else { remedy };
+        let remedy = edition::with_own_name(remedy).into_owned();
         Self { name, verdict, found: found.into(), remedy }
     }
 
