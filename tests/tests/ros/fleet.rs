@@ -140,7 +140,10 @@ struct Robot<'a> {
 impl<'a> Robot<'a> {
     fn start(index: usize, mesh: &'a Mesh, office: &Host<'_>, up: &str) -> Self {
         let name = ROBOT_NAMES[index];
-        let host = Host::new(&mesh.hosts[OFFICE + 1 + index], &edge_binary());
+        // The release check names the binary for aarch64.
+        let program =
+            std::env::var_os("TIDEWIRE_ROBOT_BINARY").map_or_else(edge_binary, Into::into);
+        let host = Host::new(&mesh.hosts[OFFICE + 1 + index], &program);
         let file = "fleet-robot.yaml";
         std::fs::copy(office.home.path().join(file), host.home.path().join(file)).unwrap();
         let launcher = host.start(&up.replace(ROBOT_NAMES[0], name));
