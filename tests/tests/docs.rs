@@ -122,7 +122,8 @@ fn shell_words(line: &str) -> Vec<String> {
     words
 }
 
-/// The lines in a page's code blocks that call `tidewire`, each joined with its continuations.
+/// The lines in a page's code blocks that call `tidewire` or `tidewire-edge`, each joined with its
+/// continuations.
 fn command_lines(page: &Path) -> Vec<String> {
     let text = read(page).replace("\\\n", " ");
     let mut lines = Vec::new();
@@ -133,7 +134,7 @@ fn command_lines(page: &Path) -> Vec<String> {
             continue;
         }
         let line = line.trim().trim_start_matches("$ ");
-        if fenced && line.starts_with("tidewire ") {
+        if fenced && (line.starts_with("tidewire ") || line.starts_with("tidewire-edge ")) {
             lines.push(line.to_owned());
         }
     }
