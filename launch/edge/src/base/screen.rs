@@ -34,7 +34,8 @@ impl Write for LogWriter {
         let mut stderr = io::stderr().lock();
         let columns = if stderr.is_terminal() { output::columns_of(&stderr) } else { usize::MAX };
         let text = String::from_utf8_lossy(event);
-        stderr.write_all(wrap(&with_own_name(&text), columns).as_bytes())?;
+        // The logger would report a failure on the same stream, and panic if that is closed.
+        let _ = stderr.write_all(wrap(&with_own_name(&text), columns).as_bytes());
         Ok(event.len())
     }
 
