@@ -9,11 +9,12 @@ use std::path::Path;
 use tidewire_graph::GraphError;
 use tidewire_yaml::{Content, Problems, Source};
 
-use crate::base::Usage;
 use crate::base::edition::{self, EDGE};
-use crate::cli::Command;
+use crate::base::{Usage, error};
 use crate::cli::commands::Commands;
 use crate::cli::launch::check::Findings;
+use crate::cli::tools::completion;
+use crate::cli::{Command, grammar, help};
 use crate::kinds::record;
 use crate::program;
 use crate::up::load;
@@ -33,8 +34,9 @@ const FULL_ONLY_FILES: [&str; 3] = ["drive.mcap", "boards/pumps.yaml", "rules.ya
 
 /// The names in examples that differ here. The demo needs the full program, and completions and
 /// manual pages are named after theirs.
-const OWN_FILE_NAMES: [(&str, &str); 4] = [
+const OWN_FILE_NAMES: [(&str, &str); 5] = [
     ("launch/demo.yaml", "robot.yaml"),
+    ("demo", "robot"),
     ("completions/tidewire", "completions/tidewire-edge"),
     ("/_tidewire", "/_tidewire-edge"),
     ("man tidewire-", "man tidewire-edge-"),
@@ -45,12 +47,17 @@ const FULL_ONLY_FILE_KEYS: [&str; 4] = ["alerts", "send", "rules", "charts"];
 
 /// Runs a command line, and returns its exit code.
 pub fn run(args: Vec<OsString>) -> u8 {
-    program::run(args, |command: Command, json| {
-        if let Some(id) = given_full_only_option(&command)? {
-            let option = format!("the option --{}", id.replace('_', "-"));
-            return Err(Usage(edition::lacks(&option)).into());
+    // This precedes the parser, so that nobody corrects the value of an option that is missing.
+    if let Err(usage) = refuse_full_only_options(&args) {
+        return error::report(&usage.into());
+    }
+    program::run(args, |command: Command, json| match command {
+        Command::Completion(args) => completion::run(&args, commands_to_complete(), json),
+        Command::Record(_) => {
+            refuse_full_only_variables()?;
+            command.run::<Command>(json)
         }
-        command.run::<Command>(json)
+        _ => command.run::<Command>(json),
     })
 }
 
@@ -94,13 +101,48 @@ fn full_only_options(command: &str) -> Vec<&'static str> {
     }
 }
 
-/// The id of the first of [`full_only_options`] that the user has given.
-fn given_full_only_option(command: &Command) -> Result<Option<&'static str>, Usage> {
-    match command {
-        Command::Record(args) => args.params.given_full_only_key(),
-        Command::Up(args) => Ok(args.keep_dashboard.then_some("keep_dashboard")),
-        _ => Ok(None),
+/// Whether a word of a command line is one of the options with these ids.
+fn is_option(word: &str, ids: &[&str]) -> bool {
+    word.strip_prefix("--").is_some_and(|name| ids.contains(&name.replace('-', "_").as_str()))
+}
+
+fn refuse_full_only_options(args: &[OsString]) -> Result<(), Usage> {
+    let words = args.iter().skip(1).filter_map(|word| word.to_str());
+    let mut words = words.take_while(|word| *word != "--");
+    let Some(command) = words.find(|word| help::is_command(word)) else { return Ok(()) };
+
+    let full_only = full_only_options(command);
+    let mut names = words.map(|word| word.split_once('=').map_or(word, |(name, _)| name));
+    match names.find(|name| is_option(name, &full_only)) {
+        Some(name) => Err(Usage(edition::lacks(&format!("the option {name}")))),
+        None => Ok(()),
     }
+}
+
+/// A variable of the environment that is not empty counts as the recorder's option.
+fn refuse_full_only_variables() -> Result<(), Usage> {
+    for option in record::Params::full_only_keys().into_iter().filter_map(|key| key.option) {
+        if let (Some(variable), Some(long)) = (option.get_env(), option.get_long())
+            && std::env::var_os(variable).is_some_and(|value| !value.is_empty())
+        {
+            let what = format!("the option --{long}, which {} sets", variable.display());
+            return Err(Usage(edition::lacks(&what)));
+        }
+    }
+    Ok(())
+}
+
+/// Scripts of completion offer hidden options too, so those of the full program are left out. Clap
+/// cannot remove an option, so their commands are built anew.
+fn commands_to_complete() -> clap::Command {
+    grammar::command::<Command>().mut_subcommands(|command| {
+        let name = ["record", "up"].into_iter().find(|name| command.get_name() == *name);
+        let Some(name) = name else { return command };
+        let full_only = full_only_options(name);
+        let own = command.get_arguments().filter(|arg| !full_only.contains(&arg.get_id().as_str()));
+        let about = command.get_about().cloned().unwrap_or_default();
+        clap::Command::new(name).about(about).args(own.cloned())
+    })
 }
 
 fn has_rules_or_charts(file: &Path) -> bool {
@@ -130,10 +172,8 @@ fn describe_command(command: clap::Command) -> clap::Command {
 
 /// The text below a command's options, with the examples that work here, under this program's name.
 fn own_examples(text: &str, hidden_options: &[&str]) -> String {
-    let is_full_only = |word: &str| match word.strip_prefix("--") {
-        Some(option) => hidden_options.contains(&option.replace('-', "_").as_str()),
-        None => FULL_ONLY_FILES.contains(&word),
-    };
+    let is_full_only =
+        |word: &str| is_option(word, hidden_options) || FULL_ONLY_FILES.contains(&word);
     let lines: Vec<&str> = text.lines().filter(|line| !line.split(' ').any(is_full_only)).collect();
 
     let mut text = lines.join("\n");
@@ -146,7 +186,6 @@ fn own_examples(text: &str, hidden_options: &[&str]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::grammar;
 
     #[test]
     fn advice_is_renamed_for_exactly_the_commands_of_this_program() {

@@ -45,6 +45,8 @@ fn an_option_of_the_full_program_is_refused_before_anything_is_written() {
         "--tier cold=30d",
         "--cluster 127.0.0.1:0",
         "--keep-log 1GiB",
+        "--http 8080",
+        "--tls-cert alone.pem",
     ] {
         let refusal = format!("lacks the option {}:", option.split(' ').next().unwrap());
         run_line(folder.path(), &format!("record -d run --for 1s {option}"))
@@ -61,7 +63,8 @@ fn a_variable_counts_as_its_option_unless_it_is_empty() {
         let args = ["record", "-d", text(folder.path()), "--for", "100ms", "--interface", "lo"];
         CommandOutput::of(tidewire(&args).env("TIDEWIRE_JOIN_ADDRESS", member))
     };
-    record("127.0.0.1:9").fails_with(2, &["lacks the option --join"]);
+    record("127.0.0.1:9")
+        .fails_with(2, &["lacks the option --join, which TIDEWIRE_JOIN_ADDRESS sets"]);
     record("").succeeds();
 }
 
@@ -83,6 +86,10 @@ fn a_launch_file_is_refused_at_the_node_that_needs_the_full_program() {
 
     write(&file, "nodes:\n  recorder: {kind: record}\n  other: {kind: detect, if: false}\n");
     run_line(folder.path(), "check a.yaml").succeeds();
+
+    write(&file, "nodes:\n  recorder: {kind: record, needs: other}\n  other: {kind: pump}\n");
+    let error = run_line(folder.path(), "check a.yaml").fails_with(1, &["kind `pump`"]).err;
+    assert!(!error.contains("no such node"), "{error}");
 
     write(&file, "alerts: {}\n");
     run_line(folder.path(), "check a.yaml").fails_with(1, &["lacks alerts", USE_FULL]);
@@ -119,6 +126,10 @@ fn help_and_advice_name_this_program_and_offer_only_what_it_has() {
     for lacking in ["--http", "--cluster", "--join", "--tier", "tidewire record"] {
         assert!(!help.contains(lacking), "{lacking} in {help}");
     }
+
+    let script = cli(&["completion", "fish"]).succeeds().out;
+    assert!(script.contains("-l snapshot-on") && !script.contains("-l http"), "{script}");
+    cli(&["completion", "zsh"]).succeeds();
 
     let help = cli(&["--help"]).succeeds().out;
     assert!(help.contains("\n  bridge ") && !help.contains("\n  query "), "{help}");

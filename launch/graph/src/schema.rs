@@ -19,11 +19,6 @@
 //! assert!(pump.param("rate").is_some_and(|param| !param.required));
 //! ```
 
-/// The problem of a node whose kind has no schema.
-pub fn unknown_kind(name: &str) -> String {
-    format!("unknown node kind `{name}`")
-}
-
 /// A built-in kind: the name nodes call it by and what it takes.
 #[derive(Clone, Debug)]
 pub struct KindSchema {
@@ -36,7 +31,20 @@ pub struct KindSchema {
     pub writes: Vec<TopicHint>,
 }
 
+/// The only parameter of a kind whose real ones are not known.
+const ANY_PARAM: &str = "*";
+
 impl KindSchema {
+    /// A kind of which only the name is known. The parameters of its nodes are not read.
+    pub fn unchecked(name: &'static str) -> Self {
+        let params = vec![ParamSpec::optional(ANY_PARAM, ParamType::Any, "")];
+        Self { name, help: "", params, reads: Vec::new(), writes: Vec::new() }
+    }
+
+    pub(crate) fn is_unchecked(&self) -> bool {
+        self.param(ANY_PARAM).is_some()
+    }
+
     /// The parameter of this name.
     pub fn param(&self, name: &str) -> Option<&ParamSpec> {
         self.params.iter().find(|param| param.name == name)

@@ -197,6 +197,36 @@ fn a_node_that_its_agent_stopped_during_a_short_outage_restarts() {
     assert_eq!(placements(&run.interrupt().summary), ["a edge 1"]);
 }
 
+#[test]
+fn a_host_with_the_small_program_gets_only_the_nodes_that_it_can_run() {
+    let sandbox = Sandbox::new();
+    let mut agent = Command::new(tidewire_tests::edge_binary());
+    agent.args(["agent", "--json", "--key", "edge.key", "--listen", "127.0.0.1:0"]);
+    let agent = Child::spawn(agent.current_dir(sandbox.dir.path()));
+    let address = serde_json::from_str::<Value>(&agent.line(TIMEOUT)).unwrap()["listen"].clone();
+    let file = |nodes: &str| {
+        format!(
+            "hosts: {{edge: {{agent: {address}, key: edge.key}}}}\ndomain: {}\nnodes: {{{nodes}}}",
+            free_domain()
+        )
+    };
+
+    // Each pump lowers the free capacity of its host, so some are offered to the other.
+    let pumps = ["a", "b", "c", "d"].map(|name| format!("{name}: {{kind: pump}}")).join(", ");
+    sandbox.write("free.yaml", &file(&pumps));
+    let run = CommandOutput::of(&mut sandbox.command("up free.yaml --for 1s --json")).succeeds();
+    assert_eq!(placements(&run.json()), ["a local 0", "b local 0", "c local 0", "d local 0"]);
+
+    for (node, lacking) in [
+        ("a: {kind: pump, host: edge}", "lacks the node kind `pump`"),
+        ("a: {kind: record, host: edge, params: {rollup: 1m}}", "lacks the parameter `rollup`"),
+    ] {
+        sandbox.write("pinned.yaml", &file(node));
+        CommandOutput::of(&mut sandbox.command("up pinned.yaml --for 1s"))
+            .fails_with(1, &["on the host `edge`", lacking]);
+    }
+}
+
 /// Starts an SSH server on loopback, which accepts the new key `user` and not the key `other`.
 fn start_sshd(sshd: &Path, sandbox: &Sandbox, port: u16) -> Child {
     let dir = text(sandbox.dir.path());

@@ -117,7 +117,7 @@ pub const USE_FULL: &str = "use the full program, `tidewire`";
 
 /// The message that refuses something, such as ``the command `query` ``, in the small program.
 pub fn lacks(what: &str) -> String {
-    format!("{EDGE} lacks {what}: {USE_FULL}")
+    format!("`{EDGE}` lacks {what}: {USE_FULL}")
 }
 
 /// Makes the advice in a message fit this program: `` `tidewire verify` `` becomes

@@ -27,6 +27,11 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Tools", &["bench", "completion", "man"]),
 ];
 
+/// Whether the full program has a command of this name.
+pub fn is_command(name: &str) -> bool {
+    GROUPS.iter().any(|(_, names)| names.contains(&name))
+}
+
 /// Lays out the help of the root command and of all below it.
 pub fn laid_out(root: Command) -> Command {
     let header = *root.get_styles().get_header();

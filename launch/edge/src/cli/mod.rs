@@ -16,7 +16,7 @@ pub mod grammar;
 pub mod help;
 pub mod launch;
 pub mod recording;
-mod tools;
+pub(crate) mod tools;
 
 use clap::Subcommand;
 

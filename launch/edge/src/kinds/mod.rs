@@ -13,7 +13,7 @@ pub mod replay;
 
 use std::sync::OnceLock;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use tidewire_graph::{Command, KindSchema, Node};
 
 use self::kind::{NodeKind, ParamMap};
@@ -43,9 +43,26 @@ fn all() -> &'static [&'static NodeKind] {
     INSTALLED.get().copied().unwrap_or(OF_EDGE)
 }
 
-/// This program's kinds, for the parser of launch files.
+/// All kinds, for the parser of launch files. Those that this program lacks are among them, since a
+/// condition may leave their nodes out.
 pub fn schemas() -> Vec<KindSchema> {
-    all().iter().map(|kind| kind.schema()).collect()
+    let schema = |name| find(name).map_or_else(|| KindSchema::unchecked(name), NodeKind::schema);
+    NAMES.into_iter().map(schema).collect()
+}
+
+/// Fails for a node that only the full program can run. The launcher may be that program, and place
+/// the node on a host that has the small one.
+pub fn require_supported(spec: &NodeSpec) -> anyhow::Result<()> {
+    if !edition::is_edge() {
+        return Ok(());
+    }
+    if find(&spec.kind).is_none() {
+        bail!(edition::lacks(&format!("the node kind `{}`", spec.kind)));
+    }
+    if spec.kind == record::KIND.name {
+        params::parse::<record::Params>(spec)?.refuse_full_only_keys()?;
+    }
+    Ok(())
 }
 
 pub fn find(name: &str) -> Option<&'static NodeKind> {
@@ -75,12 +92,7 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
 
 fn dispatch(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let Some(kind) = find(&spec.kind) else {
-        let message = if NAMES.contains(&spec.kind.as_str()) {
-            edition::lacks(&format!("the node kind `{}`", spec.kind))
-        } else {
-            format!("`{}` is not a built-in kind of node", spec.kind)
-        };
-        return Err(Usage(message).into());
+        return Err(Usage(format!("`{}` is not a built-in kind of node", spec.kind)).into());
     };
     match (kind.run)(spec, stop, counts) {
         Err(error) if error.is::<InvalidParams>() => Err(error).remedy(kind.help_hint()),

@@ -6,7 +6,6 @@
 
 use std::path::Path;
 
-use tidewire_graph::schema::unknown_kind;
 use tidewire_graph::{
     Command, Deployment, Graph, GraphError, Host, LOCAL, Node, Options, Problem, Reach,
 };
@@ -23,7 +22,7 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
     let check_qos =
         |spec: &str| tidewire_qos::load(spec).map(drop).map_err(|error| error.to_string());
     let options = Options { kinds: &kinds::schemas(), args, check_qos: Some(&check_qos) };
-    let mut deployment = Deployment::load(file, &options).map_err(name_lacking_kinds)?;
+    let mut deployment = Deployment::load(file, &options)?;
     // Only the parsed file tells whether the domain of ROS 2 is its default, so it is read twice.
     if let Some(domain) = ros::default_domain(&deployment.graph) {
         deployment = Deployment::load_in_domain(file, &options, domain)?;
@@ -32,6 +31,11 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
     let mut problems: Vec<Problem> = deployment.hosts.iter().filter_map(check_agent_key).collect();
     for node in &deployment.graph.nodes {
         match &node.command {
+            Command::Builtin { kind, .. } if kinds::find(kind).is_none() => {
+                let what = format!("`{EDGE}` lacks the node kind `{kind}`");
+                let remedy = USE_FULL.to_owned();
+                problems.push(Problem { span: node.origin.clone(), what, remedy });
+            }
             Command::Builtin { .. } => problems.extend(check_params(&deployment.graph, node)),
             Command::Executable { argv, cwd } => {
                 // A program that may run on another host need not exist here.
@@ -42,18 +46,6 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
         }
     }
     if problems.is_empty() { Ok(deployment) } else { Err(GraphError::Invalid { problems }) }
-}
-
-/// To the parser, a kind that only the full program has is as unknown as a typo.
-fn name_lacking_kinds(mut error: GraphError) -> GraphError {
-    let GraphError::Invalid { problems } = &mut error else { return error };
-    for problem in problems {
-        if let Some(kind) = kinds::NAMES.iter().find(|kind| problem.what == unknown_kind(kind)) {
-            problem.what = format!("{EDGE} lacks the node kind `{kind}`");
-            problem.remedy = USE_FULL.to_owned();
-        }
-    }
-    error
 }
 
 fn check_agent_key(host: &Host) -> Option<Problem> {

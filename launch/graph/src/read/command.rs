@@ -11,7 +11,6 @@ use super::shell::ShellSyntax;
 use super::topics::topics_of_kind;
 use super::words;
 use crate::graph::Command;
-use crate::schema::unknown_kind;
 
 impl LaunchReader<'_> {
     /// Returns the command of a node, and the topics that it is known to use.
@@ -54,7 +53,7 @@ impl LaunchReader<'_> {
 
         let name = self.text(kind, "`kind`", scope)?;
         let Some(schema) = self.options.kinds.iter().find(|kind| kind.name == name.text) else {
-            let what = unknown_kind(&name.text);
+            let what = format!("unknown node kind `{}`", name.text);
             self.report(&name.span, what, suggest::remedy(&name.text, &self.kind_names()));
             return None;
         };

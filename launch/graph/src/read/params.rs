@@ -22,6 +22,9 @@ impl LaunchReader<'_> {
         kind_span: &Span,
         scope: &FileScope,
     ) -> Map<String, Json> {
+        if kind.is_unchecked() {
+            return Map::new();
+        }
         let entries = self.map_entries(node, "params", &format!("the params of `{}`", kind.name));
 
         let mut params = Map::new();

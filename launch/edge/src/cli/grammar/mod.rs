@@ -59,8 +59,8 @@ fn lacking_command(root: &Command, args: &[OsString], error: &clap::Error) -> Op
     // The word may also have been taken for a subcommand, as in `topic query`.
     let before = args.split(|word| *word == *name).next()?;
     let is_top_level = std::ptr::eq(called_command(root, before), root);
-    let is_known = help::GROUPS.iter().any(|(_, names)| names.contains(&name.as_str()));
-    (is_top_level && is_known).then(|| Usage(edition::lacks(&format!("the command `{name}`"))))
+    (is_top_level && help::is_command(&name))
+        .then(|| Usage(edition::lacks(&format!("the command `{name}`"))))
 }
 
 /// The innermost subcommand that the words of a command line name, even if the line is invalid.

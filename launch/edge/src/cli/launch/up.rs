@@ -30,7 +30,7 @@ pub struct Args {
     run: RunArgs,
     /// After the run, keep its dashboards up until Ctrl-C
     #[arg(long)]
-    pub keep_dashboard: bool,
+    keep_dashboard: bool,
 }
 
 /// What every run of a launch file takes.

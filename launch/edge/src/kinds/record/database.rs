@@ -73,10 +73,7 @@ pub struct StoreAlone {
 
 impl Database for StoreAlone {
     fn check(params: &Params) -> anyhow::Result<()> {
-        match params.given_full_only_key()? {
-            Some(key) => bail!(edition::lacks(&format!("the parameter `{key}`"))),
-            None => Ok(()),
-        }
+        params.refuse_full_only_keys()
     }
 
     fn open(spec: &NodeSpec, params: &Params) -> anyhow::Result<Self> {

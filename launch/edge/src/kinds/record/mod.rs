@@ -40,7 +40,7 @@ use super::shared::access::{Access, HttpAddress};
 use super::shared::cluster::ClusterParams;
 use super::shared::retention::RetentionParams;
 use super::shared::store::{self, AfterClose};
-use crate::base::{Counts, NodeSpec, Stop, Usage, bus};
+use crate::base::{Counts, NodeSpec, Stop, bus, edition};
 
 pub static KIND: NodeKind = kind::<StoreAlone>();
 
@@ -156,11 +156,13 @@ impl Params {
         keys
     }
 
-    /// The first of [`Self::full_only_keys`] that the user has set.
-    pub fn given_full_only_key(&self) -> Result<Option<&'static str>, Usage> {
+    /// Fails if the user has set one of [`Self::full_only_keys`].
+    pub(super) fn refuse_full_only_keys(&self) -> anyhow::Result<()> {
         let values = self.to_params()?;
-        let keys = Self::full_only_keys();
-        Ok(keys.iter().find(|key| key.is_changed(&values)).map(|key| key.spec.name))
+        match Self::full_only_keys().iter().find(|key| key.is_changed(&values)) {
+            Some(key) => bail!(edition::lacks(&format!("the parameter `{}`", key.spec.name))),
+            None => Ok(()),
+        }
     }
 
     /// Checks each parameter by itself.

@@ -72,6 +72,7 @@ pub(super) fn node_command(config: &HostConfig, log: &Path) -> anyhow::Result<Co
 fn add_program(command: &mut Command, start: &Start) -> anyhow::Result<()> {
     match &start.program {
         Program::Builtin(spec) => {
+            crate::kinds::require_supported(spec)?;
             command.arg("run").arg(serde_json::to_string(spec)?);
         }
         Program::External { argv, cwd, .. } => {
