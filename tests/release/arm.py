@@ -5,24 +5,22 @@
 With the last two, which robots.py describes, the robot is a virtual machine with pages of 16 KiB.
 """
 
-import csv
-import hashlib
 import json
 import os
 import signal
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 from image import run
 from recorders import TIMEOUT_SECONDS, expect, logs_on_failure, say, until
 from robots import Robot, on_16k_kernel, on_this_kernel
 
 OFFICE_BUS = ["--domain", "1", "--interface", "lo", "--types", "types"]
-ROBOT_BUS = "--domain 2 --interface lo --types types"
+ROBOT_BUS = "--domain 2 --interface lo"
 TYPES = "module check { struct Frame { long number; string pixels; }; };"
 LAUNCH_FILE = """version: 1
-types: [types]
 sites:
   robot: {domain: 2, interfaces: lo}
 site: robot
@@ -38,9 +36,9 @@ BURST_FRAMES = 24
 HELD_FRAMES = 8
 
 
-def pixels(number: int) -> str:
-    """The content of a frame, in which a byte that was zeroed shows."""
-    return f"{number:4}" * (FRAME_KIB * 256)
+def frame(number: int) -> dict[str, int | str]:
+    """A large sample, in which a byte that was zeroed shows."""
+    return {"number": number, "pixels": f"{number:04}" * (FRAME_KIB * 256)}
 
 
 class Office:
@@ -60,9 +58,9 @@ class Office:
             command = [str(self.binary), *args, *OFFICE_BUS]
             return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, stderr=log, text=True, cwd=self.work)
 
-    def query(self, recording: str, sql: str) -> list[list[str]]:
+    def query(self, recording: str, sql: str) -> Any:
         """The rows of a result."""
-        return list(csv.reader(self.run("query", "-d", recording, "--format", "csv", sql).splitlines()[1:]))
+        return json.loads(self.run("query", "-d", recording, "--json", sql))
 
 
 def stop(process: subprocess.Popen[str]) -> None:
@@ -77,24 +75,25 @@ def check_frames(office: Office, robot: Robot) -> None:
 
     def send(*numbers: int) -> None:
         assert camera.stdin
-        camera.stdin.writelines(json.dumps({"number": number, "pixels": pixels(number)}) + "\n" for number in numbers)
+        camera.stdin.writelines(json.dumps(frame(number)) + "\n" for number in numbers)
         camera.stdin.flush()
 
-    def has_recorded(number: int) -> bool:
-        robot.download("from-arm", office.work)
-        return bool(office.query("from-arm", f"SELECT 1 FROM frames WHERE number = {number}"))
+    def is_connected() -> bool:
+        topic = json.loads(robot.run(f"tidewire-edge topic info frames --json {ROBOT_BUS}"))
+        return bool(topic["writers"] and topic["readers"])
+
+    def recorded_frames() -> int:
+        recording = json.loads(robot.run("tidewire-edge info -d from-arm --json"))
+        return sum(topic["samples"] for topic in recording["topics"])
 
     def used_frames() -> float:
         return int(robot.run("du -sk /dev/shm").split()[0]) / FRAME_KIB
 
     say("the office's frames cross the bridge")
     robot.run(f"tidewire-edge record frames -d from-arm {ROBOT_BUS} >&2 & recorder=$!")
-
-    def probe() -> bool:
-        send(0)
-        return has_recorded(0)
-
-    until("the robot records", probe)
+    until("the recorder has found the bridge", is_connected)
+    send(0)
+    until("the first frame is recorded", lambda: recorded_frames() == 1)
     idle = used_frames()
 
     say("they wait in shared memory for a recorder that is stopped")
@@ -103,7 +102,7 @@ def check_frames(office: Office, robot: Robot) -> None:
     send(*burst)
     until("the burst is in shared memory", lambda: used_frames() > idle + BURST_FRAMES - 4)
     robot.run("kill -CONT $recorder")
-    until("the burst is recorded", lambda: has_recorded(burst[-1]))
+    until("the burst is recorded", lambda: recorded_frames() == burst.stop)
 
     say("the idle bridge releases the memory beside the frames that are held")
     held = range(burst.stop, burst.stop + HELD_FRAMES)
@@ -111,15 +110,15 @@ def check_frames(office: Office, robot: Robot) -> None:
     send(*held)
     until("only the held frames use memory", lambda: abs(used_frames() - idle - HELD_FRAMES) < 3)
     robot.run("kill -CONT $recorder")
-    until("the held frames are recorded", lambda: has_recorded(held[-1]))
+    until("the held frames are recorded", lambda: recorded_frames() == held.stop)
     robot.run("kill -TERM $recorder && wait $recorder")
 
     say("x86-64 reads the robot's recording")
     robot.download("from-arm", office.work)
     office.run("verify", "-d", "from-arm")
-    rows = office.query("from-arm", "SELECT number, md5(pixels) FROM frames WHERE number > 0 ORDER BY number")
-    sent = [[str(number), hashlib.md5(pixels(number).encode()).hexdigest()] for number in (*burst, *held)]
-    expect(rows == sent, f"frames are damaged or missing: {[row[0] for row in sent if row not in rows]}")
+    rows = office.query("from-arm", "SELECT number, pixels FROM frames ORDER BY number")
+    damaged = [number for number in range(held.stop) if frame(number) not in rows]
+    expect(not damaged, f"frames are damaged or missing: {damaged}")
 
 
 def check_readings(office: Office, robot: Robot) -> None:
@@ -135,13 +134,12 @@ def check_readings(office: Office, robot: Robot) -> None:
 
     say("its replay crosses the bridge")
     recorder = office.start("record", "readings", "-d", "returned")
-    expected = [[str(value) for value in reading.values()] for reading in READINGS]
     sql = "SELECT DISTINCT number, pixels FROM readings ORDER BY number"
 
     # The first replay may begin before the office's recorder has found the topic.
     def replay() -> bool:
         robot.run(f"tidewire-edge replay -d from-x86 --remap originals:=readings --wait 60 {ROBOT_BUS}")
-        return office.query("returned", sql) == expected
+        return bool(office.query("returned", sql) == READINGS)
 
     until("the office has the readings", replay)
     stop(recorder)
@@ -162,7 +160,6 @@ def main(binary: Path, edge: Path, work: Path, *virtual_machine: Path) -> None:
         (work / "types").mkdir()
         (work / "types/check.idl").write_text(TYPES)
         (work / "robot.yaml").write_text(LAUNCH_FILE)
-        robot.upload(work / "types")
         robot.upload(work / "robot.yaml")
 
         listen = ["--listen", "tcp/127.0.0.1:7447"]
