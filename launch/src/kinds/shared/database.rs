@@ -115,7 +115,7 @@ pub fn open(spec: &NodeSpec, config: DatabaseConfig) -> anyhow::Result<Database>
     }
 
     // The ages are read again: if catching up has shown them to be outdated, they delete nothing.
-    let retention = Limits { keep: settings.keep(), ..policy.limits }.into();
+    let retention = Limits { keep: settings.keep(), ..policy.limits }.into_retention();
     let background = BackgroundTasks {
         _imports: ImportService::start(&store, &settings.rules, config.rules),
         _rollups: settings.rollups.start(&store, retention)?,

@@ -138,7 +138,7 @@ fn forward(
     counts: &Counts,
 ) -> anyhow::Result<()> {
     let options = params.options(bridge)?;
-    let keep = Limits { keep: params.keep.try_into()?, ..Limits::default() }.into();
+    let keep = Limits { keep: params.keep.try_into()?, ..Limits::default() }.into_retention();
     let mut recorder =
         params.record.as_ref().map(|dir| BridgeRecorder::open(dir, keep)).transpose()?;
     let mut past = params.fill_from.map(|dir| BackfillSource { dir });

@@ -88,7 +88,7 @@ impl Database for StoreAlone {
         store.declare_events(params.events.clone());
         let scrub = Scrub::start(&store).context("cannot start the scrub")?;
         // An earlier run of the full program may have left rollups configured.
-        let retention = params.retention.limits()?.into();
+        let retention = params.retention.limits()?.into_retention();
         store.configure_rollups(&[], Some(retention)).context("cannot stop the rollups")?;
         Ok(Self { _scrub: scrub, store: Arc::new(store) })
     }

@@ -57,9 +57,11 @@ impl RetentionParams {
     }
 }
 
-impl From<Limits> for Retention {
-    fn from(Limits { keep, max_size, min_free }: Limits) -> Self {
-        Self {
+impl Limits {
+    /// Combines the limits into the store's retention policy.
+    pub fn into_retention(self) -> Retention {
+        let Self { keep, max_size, min_free } = self;
+        Retention {
             rules: keep.0,
             max_bytes: max_size.map(Size::bytes),
             min_free: min_free.map(|FreeSpace(free)| free),
@@ -237,12 +239,12 @@ mod tests {
     #[test]
     fn the_first_rule_that_fits_counts_and_a_plain_age_comes_last() {
         let keep = ages(&["30d", "cpu*=7d", "cpu0=1h", "a=b=2w"]).unwrap();
-        let keep = Retention::from(Limits { keep, ..Limits::default() });
+        let keep = Limits { keep, ..Limits::default() }.into_retention();
         let days = |days: u64| Some(Duration::from_secs(days * 86_400));
         for (table, age) in [("cpu0", days(7)), ("a=b", days(14)), ("weather", days(30))] {
             assert_eq!(keep.age(table), age, "{table}");
         }
-        assert_eq!(Retention::from(Limits::default()), Retention::default());
+        assert_eq!(Limits::default().into_retention(), Retention::default());
     }
 
     #[test]
