@@ -157,7 +157,7 @@ is_portable() {
 }
 
 edge_packages() {
-  for machine in x86_64 aarch64; do
+  for machine in aarch64 x86_64; do
     portable_binary tidewire-edge $machine
     deploy/package.sh "$portable" packages >"$work/packed"
     local unpacked=$work/edge-$machine

@@ -70,7 +70,7 @@ def stop(process: subprocess.Popen[str]) -> None:
 
 
 def check_frames(office: Office, robot: Robot) -> None:
-    """The robot's bridge writes large frames into shared memory, and trims it while the recorder holds some."""
+    """The robot's bridge writes frames into shared memory, where they wait for a recorder that is stopped."""
     camera = office.start("topic", "pub", "frames", "check::Frame", "-")
 
     def send(*numbers: int) -> None:
@@ -104,11 +104,16 @@ def check_frames(office: Office, robot: Robot) -> None:
     robot.run("kill -CONT $recorder")
     until("the burst is recorded", lambda: recorded_frames() == burst.stop)
 
-    say("the idle bridge releases the memory beside the frames that are held")
+    say("the recorder holds the next frames, beside memory that is free again")
     held = range(burst.stop, burst.stop + HELD_FRAMES)
     robot.run("kill -STOP $recorder")
     send(*held)
-    until("only the held frames use memory", lambda: abs(used_frames() - idle - HELD_FRAMES) < 3)
+    # Without a kernel of its own, qemu ignores the call that releases memory.
+    if robot.has_own_kernel:
+        say("the bridge is trimmed")
+        # An emulated node uses too much CPU to count as idle, which is the other reason for a trim.
+        with robot.short_of_memory():
+            until("only the held frames use memory", lambda: abs(used_frames() - idle - HELD_FRAMES) < 3)
     robot.run("kill -CONT $recorder")
     until("the held frames are recorded", lambda: recorded_frames() == held.stop)
     robot.run("kill -TERM $recorder && wait $recorder")

@@ -1,10 +1,12 @@
 """Emulated aarch64 robots, each with a shell in which `tidewire-edge` is on the PATH."""
 
 import base64
+import contextlib
 import lzma
 import os
 import shutil
 import subprocess
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,10 +18,11 @@ NETWORK_MODULES = ["failover", "net_failover", "virtio_net"]
 INIT = f"""#!/bin/busybox sh
 set -e
 /bin/busybox --install -s /bin
-mkdir -p /proc /sys /tmp /robot
+mkdir -p /proc /sys /tmp /robot /ballast
 mount -t devtmpfs dev /dev
 mkdir /dev/shm
 mount -t tmpfs shm /dev/shm
+mount -t tmpfs -o size=100% ballast /ballast
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 for module in {" ".join(NETWORK_MODULES)}; do insmod /$module.ko; done
@@ -29,7 +32,8 @@ ip address add 10.0.2.15/24 dev eth0
 until [ -e /dev/vport*p1 ]; do sleep 0.1; done
 cd /robot
 exec 3<>"$(echo /dev/vport*p1)"
-HOME=/robot exec sh <&3 >&3 3>&-
+# The launcher would draw its live table on a terminal.
+HOME=/robot sh <&3 2>&1 >&3 3>&- | cat
 """
 
 
@@ -40,6 +44,7 @@ class Robot:
     shell: subprocess.Popen[str]
     office_address: str
     """The address at which the robot reaches this machine's loopback."""
+    has_own_kernel: bool
 
     def run(self, commands: str) -> str:
         """Runs commands whose last must succeed, and returns what they print."""
@@ -54,6 +59,16 @@ class Robot:
                 return output
             lines.append(line)
         raise CheckError("the robot's shell has ended")
+
+    @contextlib.contextmanager
+    def short_of_memory(self) -> Iterator[None]:
+        """Fills a virtual machine's memory. The launcher trims nodes below 1/8 free, and stops them below 1/16."""
+        sizes = self.run("awk '/^Mem(Total|Available):/ { print $2 }' /proc/meminfo")
+        total_kib, available_kib = map(int, sizes.split())
+        ballast_kib = available_kib - total_kib * 3 // 32
+        self.run(f"fallocate -l {ballast_kib * 1024} /ballast/file")
+        yield
+        self.run("rm /ballast/file")
 
     def upload(self, path: Path) -> None:
         """Copies a file or folder into the robot's working directory."""
@@ -80,7 +95,7 @@ def on_this_kernel(binary: Path, work: Path) -> Robot:
     (home / "tidewire-edge").symlink_to(binary)
     env = {"HOME": str(home), "PATH": f"{home}:{os.environ['PATH']}"}
     script = "mount -t tmpfs shm /dev/shm && exec sh"
-    return Robot(start_shell(["unshare", "--mount", "sh", "-c", script], work, env), "127.0.0.1")
+    return Robot(start_shell(["unshare", "--mount", "sh", "-c", script], work, env), "127.0.0.1", has_own_kernel=False)
 
 
 def on_16k_kernel(binary: Path, libraries: Path, kernel: Path, work: Path) -> Robot:
@@ -103,6 +118,6 @@ def on_16k_kernel(binary: Path, libraries: Path, kernel: Path, work: Path) -> Ro
     qemu += ["-nodefaults", "-display", "none", "-serial", f"file:{work}/console.log"]
     qemu += ["-netdev", "user,id=net", "-device", "virtio-net-pci,netdev=net,romfile="]
     qemu += ["-chardev", "stdio,id=shell", "-device", "virtio-serial-pci", "-device", "virtserialport,chardev=shell"]
-    robot = Robot(start_shell(qemu, work), "10.0.2.2")
+    robot = Robot(start_shell(qemu, work), "10.0.2.2", has_own_kernel=True)
     expect("16 kB" in robot.run("grep KernelPageSize /proc/self/smaps"), "the kernel's pages are not of 16 KiB")
     return robot
