@@ -51,6 +51,12 @@ pub struct Screen {
     drawn_rows: u16,
 }
 
+impl Default for Screen {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Screen {
     pub fn new() -> Self {
         Self { live: io::stdout().is_terminal(), drawn_rows: 0 }
