@@ -31,13 +31,20 @@ const MAX_INTERFACES_WITH_DATA_SOCKET: usize = 3;
 /// start.
 pub(crate) const WINDOW_BYTES: usize = 500_000;
 
+/// Keeps the last message of a security handshake in a datagram of its own.
+///
+/// By default a reader's first ACKNACK is due 10 ms after its match. On a busy machine, that of the
+/// key exchange is then sent in front of that message. Fast DDS cannot decrypt it yet, and drops the
+/// whole datagram. Cyclone DDS 11.0.1 never repeats the message, so the two would not connect.
+const LATE_FIRST_ACKNOWLEDGMENT: &str = "<PreEmptiveAckDelay>1 s</PreEmptiveAckDelay>";
+
 /// The whole configuration. `user_config` is the value of `CYCLONEDDS_URI`, and may be empty.
 pub(crate) fn config_xml(
     options: &DdsOptions,
     range: Option<DiscoveryRange>,
     user_config: &str,
 ) -> String {
-    let defaults = defaults_xml();
+    let defaults = defaults_xml(options);
     let overrides = overrides_xml(options, range, user_config);
     if user_config.is_empty() {
         format!("{defaults},{overrides}")
@@ -54,13 +61,14 @@ pub(crate) fn config_xml(
 /// rely on them. A socket requests a buffer for a camera frame, and accepts what the kernel allows.
 /// Fast DDS 3 leaves the `try_construct` bits of sequence elements at zero; without the option, its
 /// types that have a sequence match no endpoint that announces a type.
-fn defaults_xml() -> String {
+fn defaults_xml(options: &DdsOptions) -> String {
+    let handshake = if options.security.is_some() { LATE_FIRST_ACKNOWLEDGMENT } else { "" };
     format!(
         "<CycloneDDS><Domain Id=\"any\">\
          <Compatibility><AllowInvalidTryConstruct>true</AllowInvalidTryConstruct></Compatibility>\
          <Discovery><ParticipantIndex>auto</ParticipantIndex>\
          <MaxAutoParticipantIndex>{MAX_INDEX}</MaxAutoParticipantIndex></Discovery>\
-         <Internal><SocketReceiveBufferSize max=\"8 MiB\"/>\
+         <Internal>{handshake}<SocketReceiveBufferSize max=\"8 MiB\"/>\
          <HeartbeatInterval min=\"200 us\" minsched=\"200 us\">100 ms</HeartbeatInterval>\
          <Watermarks><WhcHigh>{WINDOW_BYTES} B</WhcHigh><WhcHighInit>{WINDOW_BYTES} B</WhcHighInit>\
          <WhcAdaptive>false</WhcAdaptive></Watermarks>\
@@ -195,6 +203,14 @@ fn announcement_period(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_secured_participants_delay_their_first_acknowledgment() {
+        let mut options = DdsOptions::new(42, "a");
+        assert!(!config_xml(&options, None, "").contains("PreEmptiveAckDelay"));
+        options.security = Some(tidewire_qos::Security::in_folder("keys"));
+        assert!(config_xml(&options, None, "").contains("PreEmptiveAckDelay"));
+    }
 
     #[test]
     fn peers_switch_multicast_off_and_interfaces_are_named() {
