@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidewire_capture::snapshots;
@@ -115,21 +115,29 @@ pub fn total(counts: impl IntoIterator<Item = (Option<GroupId>, u64)>) -> Option
     [sharded, unsharded].into_iter().flatten().min()
 }
 
-/// Decodes the samples of a topic, and keeps those that have the members that `parse` looks for.
+/// Decodes all samples of a topic. Fails at one that lacks the members that `parse` looks for.
 fn read_all<T>(
     reader: &StoreReader,
     topic: &TopicSummary,
     parse: fn(&SampleInfo, &Value) -> Option<T>,
 ) -> anyhow::Result<Vec<T>> {
-    let Some(descriptor) = &topic.meta.descriptor else { return Ok(Vec::new()) };
+    let meta = &topic.meta;
     let mut parsed = Vec::new();
-    for sample in reader.merged(&[&topic.meta.name], None, None)? {
+    for sample in reader.merged(&[&meta.name], None, None)? {
         let (_, sample) = sample?;
-        if sample.info.state == InstanceState::Alive
-            && let Ok(value) = tidewire_idl::decode(descriptor, &sample.payload)
-        {
-            parsed.extend(parse(&sample.info, &value.to_json()));
+        if sample.info.state != InstanceState::Alive {
+            continue;
         }
+        let descriptor = meta.descriptor.as_ref().context("the recording lacks its type")?;
+        let value = tidewire_idl::decode(descriptor, &sample.payload)?;
+        let Some(item) = parse(&sample.info, &value.to_json()) else {
+            bail!(
+                "a run reads its faults and anomalies from topics of this name, and {} has other \
+                 members; rename the topic",
+                descriptor.name
+            );
+        };
+        parsed.push(item);
     }
     Ok(parsed)
 }
@@ -177,7 +185,25 @@ fn disk_bytes(dir: &Path) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use tidewire_tests::Recording;
+    use tidewire_types::sensor::Temperature;
+
     use super::*;
+
+    #[test]
+    fn a_topic_of_anomalies_with_another_type_is_a_problem() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Recording::open(dir.path());
+        let temperature = |_| Temperature { point: "oven".into(), celsius: 180.0 };
+        Recording::append(&store, "north/anomaly", 2, 1, temperature);
+        store.close().unwrap();
+
+        let audit = Audit::open(dir.path(), &[], 0).unwrap();
+
+        assert_eq!(audit.recorded["north/anomaly"], 2);
+        let [problem] = &audit.problems[..] else { panic!("{:?}", audit.problems) };
+        assert!(problem.starts_with("north/anomaly: ") && problem.contains("Temperature"));
+    }
 
     #[test]
     fn groups_add_up_and_replicas_do_not() {
