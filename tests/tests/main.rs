@@ -59,6 +59,7 @@ mod stream;
 mod terminal;
 mod tiers;
 mod topics_and_tables;
+mod two_programs;
 mod types;
 mod volumes;
 mod wrong_clocks;
