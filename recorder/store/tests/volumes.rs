@@ -398,3 +398,31 @@ fn without_a_replica_the_rest_is_read_and_the_error_names_what_is_missing() {
     assert_eq!(late, group.samples.keys().filter(|(_, time, _)| *time >= 10 * HOUR).count());
     assert!(reader.scan(&Scan::topic("vibration")).unwrap().any(|chunk| chunk.is_err()));
 }
+
+/// Recovery took that file for the only copy of its rows, and listed it in place of its originals.
+#[test]
+fn a_crash_in_the_rewrite_of_a_fetched_volume_leaves_the_old_files() {
+    let mut rng = StdRng::seed_from_u64(13);
+    let mut group = Group::new(2);
+    group.write(&mut rng, 50, 0..=9);
+    // The volume gets the seq of a sample, which is beyond that of all rows.
+    group.append_samples(&mut rng, 50, 0..=9);
+    group.begin_volume(10);
+    for replica in 0..2 {
+        group.store(replica).seal().unwrap();
+        until("a volume's files", || group.can_serve(replica, group.last_volume_id));
+    }
+    assert!(group.store(0).offload_volume(group.last_volume_id).unwrap());
+    group.take_volume_back(0);
+    Arc::into_inner(group.peers.stores[0].write().take().unwrap()).unwrap().close().unwrap();
+
+    let parts = group.dirs[0].path().join("parts");
+    let mut paths = std::fs::read_dir(&parts).unwrap().map(|entry| entry.unwrap().path());
+    let fetched = paths.find(|path| path.extension().is_some_and(|kind| kind == "twp")).unwrap();
+    let unlisted = parts.join("19700101T000000Z-9000.twp");
+    std::fs::copy(fetched, &unlisted).unwrap();
+    group.open(0);
+
+    assert!(!unlisted.exists());
+    group.assert_matches_model("after the crash");
+}

@@ -15,8 +15,9 @@ use std::sync::Arc;
 use tidewire_table::Registry;
 use tidewire_table::part::{Cache, Part};
 
+use super::index::entry_of_rows;
 use crate::base::{PARTS, StoreError};
-use crate::index::{self, FileKind, Listing};
+use crate::index::{self, Entry, FileKind, Listing, Volumes};
 use crate::journal::follows;
 use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER};
@@ -56,6 +57,7 @@ pub fn only_copy(
     let listed: HashSet<u64> = listing.parts.iter().map(|entry| entry.number).collect();
     let is_loading = dir.join(PARTS).join(LOADING).exists();
     let paths = index::files(dir)?;
+    let volumes = Volumes::read(dir).unwrap_or_default();
     let markers = paths.iter().filter_map(|path| marker_number(path));
     let unacknowledged_from = markers.max().unwrap_or(u64::MAX);
 
@@ -72,8 +74,8 @@ pub fn only_copy(
             FileKind::Tables => listing.last_row_seq,
             FileKind::Samples => listing.last_sample_seq,
         };
-        let is_newer = match last_seq_of_file(&path, kind, number) {
-            Some(seq) => seq > last_flushed,
+        let is_newer = match entry_of_file(&path, kind, number) {
+            Some(file) => file.seq > last_flushed && !is_derived(&file, listing, &volumes),
             None => number >= listing.next_file_number,
         };
         if !is_newer {
@@ -87,15 +89,22 @@ pub fn only_copy(
     Ok(None)
 }
 
-/// The last seq that a data file may contain, or `None` if the file is unreadable.
-fn last_seq_of_file(path: &Path, kind: FileKind, number: u64) -> Option<u64> {
+/// The index entry that a data file would have, or `None` if it is unreadable or empty.
+fn entry_of_file(path: &Path, kind: FileKind, number: u64) -> Option<Entry> {
     match kind {
         FileKind::Tables => {
             let part = Part::open(path, number, &Registry::default(), Arc::new(Cache::new(0)));
-            Some(part.ok()?.seq())
+            entry_of_rows(number, &part.ok()?)
         }
-        FileKind::Samples => Some(SampleFile::at(path, number).ok()?.entry.seq),
+        FileKind::Samples => Some(SampleFile::at(path, number).ok()?.entry),
     }
+}
+
+/// Whether a file is a copy or a rewrite of data that is elsewhere. The files of a volume that was
+/// fetched have its seq, which may be beyond that of the last flush.
+fn is_derived(file: &Entry, listing: &Listing, volumes: &Volumes) -> bool {
+    let is_original = |listed: &Entry| listed.kind == file.kind && listed.seq == file.seq;
+    volumes.is_away(file) || listing.parts.iter().any(is_original)
 }
 
 /// Whether the journal has records beyond a seq that belong into files of this kind.

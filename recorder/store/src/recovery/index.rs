@@ -167,6 +167,21 @@ fn rename(files: &dyn Files, from: &Path, to: &Path) -> Result<(), StoreError> {
     files.rename(from, to).map_err(StoreError::io(from, "rename"))
 }
 
+/// The index entry of a row file, unless it has no rows.
+pub(super) fn entry_of_rows(number: u64, part: &Part) -> Option<Entry> {
+    let times = part.tables().iter().filter_map(|table| table.times());
+    let (min, max) = times.reduce(|(min, max), (first, last)| (min.min(first), max.max(last)))?;
+    Some(Entry {
+        kind: FileKind::Tables,
+        number,
+        seq: part.seq(),
+        min,
+        max,
+        rows: part.tables().iter().map(|table| table.rows()).sum(),
+        bytes: part.bytes(),
+    })
+}
+
 impl Listing {
     /// Rebuilds the listing from the data files. Databases without tables and the durations of
     /// retention policies are lost. Each unreadable file adds one problem.
@@ -216,22 +231,8 @@ impl Listing {
 
     /// Lists a row file and its tables, unless it has no rows.
     fn add_row_file(&mut self, number: u64, part: &Part) {
-        let times = part.tables().iter().filter_map(|table| table.times());
-        let Some((min, max)) =
-            times.reduce(|(min, max), (first, last)| (min.min(first), max.max(last)))
-        else {
-            return;
-        };
-
-        self.parts.push(Entry {
-            kind: FileKind::Tables,
-            number,
-            seq: part.seq(),
-            min,
-            max,
-            rows: part.tables().iter().map(|table| table.rows()).sum(),
-            bytes: part.bytes(),
-        });
+        let Some(entry) = entry_of_rows(number, part) else { return };
+        self.parts.push(entry);
         self.last_row_seq = self.last_row_seq.max(part.seq());
         self.add_tables_of(part);
     }
