@@ -213,6 +213,12 @@ impl FileShipping {
         if recorder.wait_applied(shipment.last, APPLY_TIMEOUT).await.is_none() {
             return Ok(false);
         }
+        // The files would repeat rows of that volume outside it, or add later ones to it. Its copies
+        // could then no longer be compared.
+        let entries = shipment.after..=shipment.last.max(shipment.after);
+        if recorder.volumes.placement.read().volumes.range(entries).next().is_some() {
+            return Ok(false);
+        }
         let Some((after, through)) = self.local_seqs(&shipment) else { return Ok(false) };
 
         let files = split_files(&shipment.files, body)?;

@@ -121,11 +121,6 @@ impl Volumes {
         Self { volumes: self.volumes.iter().filter(|volume| keep(volume.id)).copied().collect() }
     }
 
-    /// The volumes up to the id `last`. Without one, the list is empty.
-    pub(crate) fn through(&self, last: Option<u64>) -> Self {
-        self.only(|id| last.is_some_and(|last| id <= last))
-    }
-
     pub(crate) fn get(&self, id: u64) -> Option<&Volume> {
         Some(&self.volumes[self.position(id)?])
     }
