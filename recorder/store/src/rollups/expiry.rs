@@ -11,6 +11,7 @@ use tidewire_table::TableName;
 
 use super::coverage::{configured_rollups, window_ranges};
 use crate::base::StoreError;
+use crate::catalog::cutoff;
 use crate::engine::Shared;
 use crate::index::marks::add;
 use crate::index::{AllMarks, FileKind, Floors, Ranges, Rollup, Source, source_of};
@@ -170,6 +171,8 @@ impl Shared {
             return Ok(());
         }
 
+        // They follow the log. This recorder may lag behind that, and its clock may too.
+        let now = self.steady_now().max(self.expiry_time());
         let mut changes = Vec::new();
         for (source, rolled) in tables.marks.iter() {
             let max_age = if rolled.is_topic {
@@ -179,7 +182,7 @@ impl Shared {
             };
             let Some(max_age) = max_age else { continue };
             let step = i64::try_from(max_age.as_nanos() / MARK_STEP_FRACTION).unwrap_or(i64::MAX);
-            let past_retention = Ranges::from(i64::MIN..self.cutoff(Some(max_age)));
+            let past_retention = Ranges::from(i64::MIN..cutoff(Some(max_age), now));
             let expired = offloaded.within(&past_retention.outward(step.max(1)));
             if rolled.rollups.values().any(|marks| !expired.minus(&marks.expired).is_empty()) {
                 changes.push((source, expired));

@@ -107,6 +107,11 @@ impl Store {
     #[doc(hidden)]
     pub fn apply_expiry(&self, order: ExpiryOrder) {
         self.shared.expiry.apply(order);
+        // IMPORTANT: other recorders act on the order even if the retention is longer again before
+        // maintenance runs here. After an error, that tries again.
+        if let Err(error) = self.shared.mark_expired_offloaded() {
+            tracing::debug!(%error, "the expiry of other recorders' volumes is not marked yet");
+        }
         self.shared.wake_maintenance.notify_all();
     }
 

@@ -122,6 +122,7 @@ impl Shared {
             |listing| listing.parts.retain(|entry| !volumes.is_away(entry)),
             |tables| tables.volumes = volumes.clone(),
         )?;
+        self.mark_expired_offloaded()?;
         Ok(true)
     }
 
