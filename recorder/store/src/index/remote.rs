@@ -23,6 +23,13 @@ pub trait RemoteVolumes: Debug + Send + Sync {
     #[doc(alias = "fetch")]
     fn borrow(&self, volume: u64) -> Result<RemoteFiles, String>;
 
+    /// Grows when the recording has had a change that the holder's files must have too: a correction,
+    /// or the removal of rows that have moved to another group. It must not block.
+    #[doc(hidden)]
+    fn generation(&self) -> u64 {
+        0
+    }
+
     /// Whether a volume may have rows of a table. It must not block.
     fn may_have(&self, volume: u64, table: &TableName) -> bool {
         let _ = (volume, table);

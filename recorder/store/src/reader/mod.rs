@@ -197,7 +197,8 @@ impl StoreReader {
 
     /// The tables of the snapshot.
     pub fn tables(&self) -> Tables {
-        self.snapshot.tables.snapshot(&self.snapshot.registry, &self.snapshot.cache)
+        let Snapshot { tables, registry, cache, generation, .. } = &*self.snapshot;
+        Tables { generation: *generation, ..tables.snapshot(registry, cache) }
     }
 
     /// Checks that [`Self::topics`] counts all samples of a topic.

@@ -55,6 +55,8 @@ pub struct Snapshot {
     pub v1_envs: BTreeMap<V1EnvKey, Arc<V1EnvState>>,
 
     pub tables: TableState,
+    /// What [`Borrowed::generation`] was before the last refresh.
+    pub generation: u64,
     /// The columns and series of the tables.
     pub registry: Arc<Registry>,
     pub cache: Arc<Cache>,
@@ -85,6 +87,7 @@ impl Snapshot {
             partition: manifest.partition,
             v1_envs: BTreeMap::new(),
             tables: TableState { borrowed: Borrowed::of(dir, tier), ..TableState::default() },
+            generation: 0,
             registry: Arc::default(),
             cache: Arc::new(Cache::shared()),
             corrections: 0,

@@ -26,6 +26,12 @@ pub trait ReplicaVolumes: Debug + Send + Sync {
         0
     }
 
+    /// See [`RemoteVolumes::generation`].
+    #[doc(hidden)]
+    fn generation(&self) -> u64 {
+        0
+    }
+
     /// The object store to which this replica offloads volumes (partitions of old data), if it has
     /// one.
     #[doc(hidden)]
@@ -57,6 +63,10 @@ struct ClusterSource(Arc<dyn ReplicaVolumes>);
 impl RemoteVolumes for ClusterSource {
     fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
         self.0.open_remote_volume(volume).map_err(|error| error.to_string())
+    }
+
+    fn generation(&self) -> u64 {
+        self.0.generation()
     }
 
     fn holds(&self, volume: u64) -> bool {

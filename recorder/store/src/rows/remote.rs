@@ -59,6 +59,11 @@ impl Borrowed {
         Some(self.source.write().get_or_insert(found).clone())
     }
 
+    /// See [`RemoteVolumes::generation`].
+    pub(crate) fn generation(&self) -> u64 {
+        self.source.read().as_ref().map_or(0, |source| source.generation())
+    }
+
     /// Asks the source for the files of a volume. `content` gives the error its time range.
     pub(crate) fn remote_files(
         &self,

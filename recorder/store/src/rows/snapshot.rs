@@ -17,7 +17,7 @@ use super::remote::Borrowed;
 use super::state::TableState;
 use crate::base::StoreError;
 use crate::catalog::tables::Catalog;
-use crate::index::{AllMarks, Rollup, Volumes};
+use crate::index::{AllMarks, Content, Rollup, Volume, Volumes};
 
 /// A snapshot of all tables. Later writes do not change it.
 #[derive(Clone, Debug)]
@@ -31,6 +31,8 @@ pub struct Tables {
     pub(crate) volumes: Arc<Volumes>,
     /// The open files of offloaded volumes.
     pub(crate) borrowed: Arc<Borrowed>,
+    /// What [`Borrowed::generation`] was before the snapshot was taken.
+    pub(crate) generation: u64,
     pub(crate) cache: Arc<Cache>,
     /// The memtables that have rows, the oldest first.
     pub(crate) memtables: Vec<Arc<Memtable>>,
@@ -149,7 +151,7 @@ impl Tables {
             if content.rows == 0 || rollup.since(volume.seq, times, open_from).is_none() {
                 continue;
             }
-            let mut remote = self.borrowed.tables(volume, &content)?;
+            let mut remote = self.remote_files(volume, &content)?;
             if let Some(name) = name {
                 remote.retain(|file| file.may_have(name));
             }
@@ -206,7 +208,7 @@ impl Tables {
             if !overlaps(times, content.first, content.last) {
                 continue;
             }
-            match self.borrowed.tables(volume, &content) {
+            match self.remote_files(volume, &content) {
                 Ok(mut remote) => {
                     remote.retain(|file| {
                         file.touches(*times.start(), *times.end()) && file.may_have(name)
@@ -249,13 +251,30 @@ impl Tables {
             }
         }
 
-        if let Some(error) = replaced {
-            if let Some(count) = &self.replaced_files {
-                count.fetch_add(1, Ordering::AcqRel);
-            }
-            return Err(error);
+        replaced.map_or(Ok(layers), |error| Err(self.as_replaced(error)))
+    }
+
+    /// The row files of an offloaded volume, unless they are too new for the snapshot's own rows.
+    fn remote_files(
+        &self,
+        volume: &Volume,
+        content: &Content,
+    ) -> Result<Vec<Arc<RowFile>>, StoreError> {
+        let files = self.borrowed.tables(volume, content)?;
+        let is_own = || self.borrowed.source().is_some_and(|source| source.holds(volume.id));
+        if self.borrowed.generation() == self.generation || is_own() {
+            return Ok(files);
         }
-        Ok(layers)
+        let what = "they have been corrected or moved since the query began; retry".to_owned();
+        Err(self.as_replaced(StoreError::Unlent { first: content.first, last: content.last, what }))
+    }
+
+    /// Counts an error that a newer snapshot would not have.
+    fn as_replaced(&self, error: StoreError) -> StoreError {
+        if let Some(count) = &self.replaced_files {
+            count.fetch_add(1, Ordering::AcqRel);
+        }
+        error
     }
 }
 

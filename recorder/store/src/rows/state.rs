@@ -112,6 +112,7 @@ impl TableState {
             parts: self.parts.clone(),
             volumes: self.volumes.clone(),
             borrowed: self.borrowed.clone(),
+            generation: self.borrowed.generation(),
             cache: cache.clone(),
             memtables,
             rollups: self.rollups.clone(),

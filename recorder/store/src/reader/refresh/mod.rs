@@ -57,6 +57,7 @@ impl Refresher {
         snapshot: &mut Snapshot,
         problems: &mut Vec<Problem>,
     ) -> Result<(), StoreError> {
+        snapshot.generation = snapshot.tables.borrowed.generation();
         // Read the progress of rollups before the rows that it describes.
         snapshot.tables.rollups = Rollup::read(&snapshot.dir).into();
         let rows_in_files = self.read_files(snapshot, problems)?;
