@@ -63,6 +63,7 @@ pub use crate::samples::block::leaves::{Leaf, Leaves, SharedLeaves, Texts};
 pub use chunk::Chunk;
 pub use merge::Merged;
 pub use order::{Order, Position};
+pub(crate) use scan::SampleSet;
 pub use scan::{Chunks, Scan};
 pub use topics::TopicSummary;
 
@@ -236,6 +237,15 @@ impl StoreReader {
     pub fn scan(&self, scan: &Scan) -> Result<Chunks, StoreError> {
         topics::require(&self.snapshot, &scan.topic)?;
         Ok(Chunks::new(self.snapshot.clone(), scan))
+    }
+
+    pub(crate) fn all_samples(&self) -> SampleSet {
+        SampleSet(self.snapshot.clone())
+    }
+
+    /// The samples of one volume, or with `None` the replicated ones that are in no volume.
+    pub(crate) fn samples_of_part(&self, volume: Option<u64>) -> SampleSet {
+        SampleSet(Arc::new(self.snapshot.part(volume)))
     }
 
     /// All samples of these topics in [order](Self::set_order), by default of source time. Each

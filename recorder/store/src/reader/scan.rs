@@ -37,6 +37,15 @@ impl Scan {
     }
 }
 
+/// All samples of a snapshot, or those of a part of it.
+pub(crate) struct SampleSet(pub(super) Arc<Snapshot>);
+
+impl SampleSet {
+    pub(crate) fn scan(&self, scan: &Scan) -> Chunks {
+        Chunks::new(self.0.clone(), scan)
+    }
+}
+
 /// Chunks of a topic; see [`crate::StoreReader::scan`].
 #[derive(Debug)]
 pub struct Chunks {

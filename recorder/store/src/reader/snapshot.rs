@@ -96,6 +96,22 @@ impl Snapshot {
         }
     }
 
+    /// Returns a snapshot with the samples of one volume. With `None` it has those in no volume,
+    /// apart from v1 environments.
+    pub fn part(&self, volume: Option<u64>) -> Self {
+        let volume_of = |entry| self.tables.volumes.of_file(entry).map(|volume| volume.id);
+        let local = self.files.iter().filter(|file| volume_of(&file.entry) == volume);
+        let remote = self.remote_files.iter().filter(|file| volume_of(&file.entry) == volume);
+        Self {
+            files: local.cloned().collect(),
+            remote_files: remote.cloned().collect(),
+            unavailable_volumes: Vec::new(),
+            tail: if volume.is_none() { self.tail.clone() } else { BTreeMap::new() },
+            v1_envs: BTreeMap::new(),
+            ..self.clone()
+        }
+    }
+
     /// The topic of a series, unless the catalog has lost either.
     pub fn topic_of(&self, series: u32) -> Option<&SnapshotTopic> {
         let series = self.series.get(series as usize)?;

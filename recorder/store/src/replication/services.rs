@@ -9,7 +9,7 @@ use std::io;
 use std::net::TcpStream;
 use std::sync::Arc;
 
-use super::checksum::Comparison;
+use super::checksum::{Comparison, GroupComparison};
 use super::log::ReplicatedLog;
 use super::membership::{ClusterCondition, Member, MembershipError, OnPeerDown};
 use super::placement::{Placement, PlacementChange};
@@ -88,6 +88,12 @@ pub trait Membership: Debug + Send + Sync {
         let _ = request;
         let problems = vec!["this recorder is not running in a cluster".to_owned()];
         Some(vec![Comparison { problems, ..Default::default() }])
+    }
+
+    /// Works like [`Self::compare_replicas`], and also counts the rows that were left out.
+    #[doc(hidden)]
+    fn compare_groups(&self, request: u64) -> Option<Vec<GroupComparison>> {
+        Some(self.compare_replicas(request)?.into_iter().map(GroupComparison::from).collect())
     }
 
     /// Removes a member that has stopped permanently.

@@ -3,11 +3,12 @@
 //!
 //! The replicas first agree on a [`Scope`]: the data that all of them must have. Each takes a
 //! [`ReplicaSnapshot`] at the same entry of the log, and reads it for one [`Checksum`] per table
-//! and topic. The cluster then reports a [`Comparison`].
+//! and topic. Older data is compared by its `volumes`. The cluster then reports a [`Comparison`].
 //!
 //! See `docs/decisions/0040-replica-checksums.md`.
 
 mod hash;
+mod volumes;
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
@@ -21,11 +22,13 @@ use crate::base::StoreError;
 use crate::catalog::cutoff;
 use crate::engine::Shared;
 use crate::index::{Rollup, Source};
-use crate::reader::{Scan, StoreReader};
+use crate::reader::{SampleSet, Scan, StoreReader};
 use crate::rows::{Tables, table_error};
 use crate::v1::path;
+use volumes::OwnVolumes;
 
 pub use crate::index::floors::Floors;
+pub use volumes::PartChecksums;
 
 /// The data that replicas compare.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -86,8 +89,8 @@ pub struct Comparison {
     pub differences: Vec<Difference>,
     /// The tables that were not compared, since some replica has removed data that the others have.
     pub skipped: Vec<String>,
-    /// Data before this time, in ns, was not compared, since some replica does not have it on its
-    /// own disk.
+    /// Data before this time, in ns, was not compared on all replicas: one runs a release that does
+    /// not compare volumes, or has data of format 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from_ns: Option<i64>,
 }
@@ -95,6 +98,25 @@ pub struct Comparison {
 impl Comparison {
     pub fn is_ok(&self) -> bool {
         self.problems.is_empty() && self.differences.is_empty()
+    }
+}
+
+/// A [`Comparison`], and how much it has left out.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GroupComparison {
+    #[serde(flatten)]
+    pub comparison: Comparison,
+    /// The rows and samples of skipped tables, and of volumes of which fewer than two copies were
+    /// read.
+    #[serde(default)]
+    pub uncompared_rows: u64,
+}
+
+impl From<Comparison> for GroupComparison {
+    fn from(comparison: Comparison) -> Self {
+        Self { comparison, uncompared_rows: 0 }
     }
 }
 
@@ -114,12 +136,26 @@ pub struct ReplicaSnapshot {
     tables: Tables,
     /// `None` if there are no topics.
     samples: Option<StoreReader>,
-    /// The time from which on each table and topic counts.
+    /// The time from which on retention has left each table and topic whole.
     starts: Vec<(Source, i64)>,
+    /// From this time on, the replica has all data on its disk.
+    start: i64,
+    /// The same time for all replicas, when the round began.
+    agreed_start: i64,
+    own_volumes: OwnVolumes,
     /// The tables at the time of the snapshot. A name may come to mean another table while it is
     /// read.
     registered: HashMap<TableName, Arc<Table>>,
     file_bytes: u64,
+}
+
+/// The data of a snapshot that one set of checksums covers.
+struct Selection {
+    tables: Tables,
+    samples: Option<SampleSet>,
+    start: i64,
+    /// The exclusive end of its times.
+    end: Option<i64>,
 }
 
 impl Shared {
@@ -141,7 +177,8 @@ impl Shared {
     /// Takes a snapshot of the data in the `agreed` scope. No entry of the log may be applied
     /// meanwhile.
     pub(crate) fn replica_snapshot(&self, agreed: &Scope) -> Result<ReplicaSnapshot, StoreError> {
-        let tables = self.tables().own();
+        let volumes_before = self.volume_states();
+        let tables = self.tables();
         let topics = self.topic_names();
         let mut samples = None;
         if !topics.is_empty() {
@@ -149,6 +186,10 @@ impl Shared {
             self.sync()?;
             samples = Some(StoreReader::open_tiered(&self.dir, self.tier)?);
         }
+
+        let volumes_after = self.state.lock().tables.volumes.clone();
+        let held = tables.clone().held().volumes;
+        let own_volumes = OwnVolumes::new(&volumes_before, &volumes_after, &held);
 
         // This replica may have received its files from one that has removed more, and should know
         // that when the other is gone.
@@ -162,7 +203,7 @@ impl Shared {
         let mut starts = Vec::new();
         let mut registered = HashMap::new();
         let mut add_start = |source: Source, max_age| {
-            let start = cutoff(max_age, scope.now).max(scope.start).max(scope.floors.of(&source));
+            let start = cutoff(max_age, scope.now).max(scope.floors.of(&source));
             starts.push((source, start));
         };
         for name in tables.catalog().tables.iter().filter(|name| is_compared(name)) {
@@ -178,7 +219,16 @@ impl Shared {
             add_start(Source { name: TableName::new(topic), is_topic: true }, retention.age(topic));
         }
         let file_bytes = self.index.lock().listing.parts.iter().map(|file| file.bytes).sum();
-        Ok(ReplicaSnapshot { tables, samples, starts, registered, file_bytes })
+        Ok(ReplicaSnapshot {
+            tables,
+            samples,
+            starts,
+            start: scope.start,
+            agreed_start: agreed.start,
+            own_volumes,
+            registered,
+            file_bytes,
+        })
     }
 }
 
@@ -193,24 +243,38 @@ impl ReplicaSnapshot {
         self.file_bytes
     }
 
-    /// Reads all data, unless `is_cancelled` returns `true` first.
+    /// Reads the data that all replicas have, unless `is_cancelled` returns `true` first.
     ///
     /// # Errors
     /// Some of it is damaged, or [`StoreError::Closed`] if it was cancelled.
     pub fn checksums(&self, is_cancelled: &dyn Fn() -> bool) -> Result<Vec<Checksum>, StoreError> {
+        let selection = Selection {
+            tables: self.tables.clone().own(),
+            samples: self.samples.as_ref().map(StoreReader::all_samples),
+            start: self.start,
+            end: None,
+        };
+        self.read(&selection, is_cancelled)
+    }
+
+    fn read(
+        &self,
+        selection: &Selection,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<Vec<Checksum>, StoreError> {
         let mut checksums = Vec::with_capacity(self.starts.len());
         for (Source { name, is_topic }, start) in &self.starts {
             let mut checksum = Checksum {
                 name: name.to_string(),
                 is_topic: *is_topic,
-                start: *start,
+                start: selection.start.max(*start),
                 rows: 0,
                 sum: 0,
             };
             if *is_topic {
-                self.add_samples(&name.name, &mut checksum, is_cancelled)?;
+                add_samples(selection, &name.name, &mut checksum, is_cancelled)?;
             } else {
-                self.add_rows(name, &mut checksum, is_cancelled)?;
+                self.add_rows(selection, name, &mut checksum, is_cancelled)?;
             }
             if is_cancelled() {
                 return Err(StoreError::Closed);
@@ -222,12 +286,13 @@ impl ReplicaSnapshot {
 
     fn add_rows(
         &self,
+        selection: &Selection,
         name: &TableName,
         checksum: &mut Checksum,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<(), StoreError> {
-        let times = checksum.start..=i64::MAX;
-        let view = self.tables.view(name, &times)?;
+        let times = checksum.start..=selection.end.map_or(i64::MAX, |end| end - 1);
+        let view = if times.is_empty() { None } else { selection.tables.view(name, &times)? };
         if self.registered.get(name).is_some_and(|table| table.is_dropped()) {
             checksum.start = i64::MAX;
             return Ok(());
@@ -251,20 +316,20 @@ impl ReplicaSnapshot {
         });
         read.map_err(table_error)
     }
+}
 
-    fn add_samples(
-        &self,
-        topic: &str,
-        checksum: &mut Checksum,
-        is_cancelled: &dyn Fn() -> bool,
-    ) -> Result<(), StoreError> {
-        let Some(reader) = &self.samples else { return Ok(()) };
-        let scan = Scan { start: Some(checksum.start), ..Scan::topic(topic) };
-        for chunk in reader.scan(&scan)?.take_while(|_| !is_cancelled()) {
-            for sample in chunk?.samples()? {
-                checksum.add(hash::of_sample(&sample));
-            }
+fn add_samples(
+    selection: &Selection,
+    topic: &str,
+    checksum: &mut Checksum,
+    is_cancelled: &dyn Fn() -> bool,
+) -> Result<(), StoreError> {
+    let Some(samples) = &selection.samples else { return Ok(()) };
+    let scan = Scan { start: Some(checksum.start), end: selection.end, ..Scan::topic(topic) };
+    for chunk in samples.scan(&scan).take_while(|_| !is_cancelled()) {
+        for sample in chunk?.samples()? {
+            checksum.add(hash::of_sample(&sample));
         }
-        Ok(())
     }
+    Ok(())
 }

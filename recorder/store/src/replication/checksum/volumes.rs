@@ -1,0 +1,121 @@
+//! Checksums of old data, volume by volume.
+//!
+//! Before the start of a round's [`Scope`](super::Scope), the replicas do not have the same data:
+//! each keeps only some of the [volumes](crate::volumes). So each *part* of that time has checksums
+//! of its own. A part is a volume, or the late data that is in no volume yet.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Checksum, ReplicaSnapshot, Selection};
+use crate::base::StoreError;
+use crate::index::{Entry, VolumeState, Volumes};
+use crate::rows::{Parts, Tables};
+
+/// What one replica has of one part of the old data.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PartChecksums {
+    /// This is `None` for the data that is in no volume.
+    pub volume: Option<u64>,
+    /// This is `false` while some of the part's data is not yet divided from that of another.
+    pub is_exact: bool,
+    pub checksums: Vec<Checksum>,
+}
+
+/// The volumes that a replica had throughout the taking of a snapshot.
+#[derive(Debug, Default)]
+pub(super) struct OwnVolumes {
+    on_disk: BTreeSet<u64>,
+    /// Those of `on_disk` whose data may still share a file or a memtable with other data.
+    undivided: BTreeSet<u64>,
+    in_tier: BTreeSet<u64>,
+}
+
+impl OwnVolumes {
+    /// `before` and `after` are the states around the snapshot, and `held` is the snapshot's part
+    /// in the tier.
+    pub(super) fn new(before: &[VolumeState], after: &Volumes, held: &Volumes) -> Self {
+        let mut own = Self::default();
+        for VolumeState { volume, is_ready, .. } in before {
+            if volume.away.is_none() && !is_ready {
+                own.undivided.insert(volume.id);
+            }
+            let has_moved = after.get(volume.id) != Some(volume);
+            if has_moved {
+                continue;
+            }
+            if volume.away.is_none() {
+                own.on_disk.insert(volume.id);
+            } else if held.get(volume.id).is_some() {
+                own.in_tier.insert(volume.id);
+            }
+        }
+        own
+    }
+}
+
+impl ReplicaSnapshot {
+    /// Reads the data before the agreed start, part by part. The volumes in this replica's tier are
+    /// included if `reads_tier` is set, and if they can be read.
+    ///
+    /// # Errors
+    /// It fails like [`Self::checksums`].
+    #[doc(hidden)]
+    pub fn part_checksums(
+        &self,
+        reads_tier: bool,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<Vec<PartChecksums>, StoreError> {
+        if self.agreed_start == i64::MIN {
+            return Ok(Vec::new());
+        }
+        let OwnVolumes { on_disk, undivided, in_tier } = &self.own_volumes;
+        let read = |volume, is_exact| self.read_part(volume, is_exact, is_cancelled);
+
+        let mut parts = vec![read(None, undivided.is_empty())?];
+        for id in on_disk {
+            // A file that is not split yet counts for its first volume, so later ones lack its rows.
+            let is_exact = undivided.first().is_none_or(|first| id < first);
+            parts.push(read(Some(*id), is_exact)?);
+        }
+        for id in in_tier.iter().filter(|_| reads_tier) {
+            // A later deletion replaces objects, so a failure is no sign of damage.
+            match read(Some(*id), true) {
+                Ok(part) => parts.push(part),
+                Err(error) => tracing::debug!(%error, "volume {id} is left out of a comparison"),
+            }
+        }
+        if is_cancelled() { Err(StoreError::Closed) } else { Ok(parts) }
+    }
+
+    fn read_part(
+        &self,
+        volume: Option<u64>,
+        is_exact: bool,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<PartChecksums, StoreError> {
+        let selection = Selection {
+            tables: rows_of_part(&self.tables, volume),
+            samples: self.samples.as_ref().map(|reader| reader.samples_of_part(volume)),
+            start: i64::MIN,
+            end: Some(self.agreed_start),
+        };
+        let checksums = self.read(&selection, is_cancelled)?;
+        Ok(PartChecksums { volume, is_exact, checksums })
+    }
+}
+
+fn rows_of_part(all: &Tables, part: Option<u64>) -> Tables {
+    let is_in_part = |entry: &Entry| all.volumes.of_file(entry).map(|volume| volume.id) == part;
+    let files = all.parts.files.iter().filter(|file| is_in_part(&file.entry)).cloned().collect();
+    Tables {
+        parts: Arc::new(Parts { files }),
+        volumes: all.volumes.only(|id| Some(id) == part).into(),
+        memtables: if part.is_none() { all.memtables.clone() } else { Vec::new() },
+        ..all.clone()
+    }
+}
