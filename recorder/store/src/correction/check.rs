@@ -103,8 +103,13 @@ impl Correction {
 }
 
 impl Shared {
-    /// Checks that this replica could apply a correction now.
-    pub(crate) fn check_as_replica(&self, correction: &Correction) -> Result<(), StoreError> {
+    /// Checks that this replica could apply a correction now. Some other replica may lack rows
+    /// before `spread_until`.
+    pub(crate) fn check_as_replica(
+        &self,
+        correction: &Correction,
+        spread_until: Option<i64>,
+    ) -> Result<(), StoreError> {
         let tables = self.tables();
         let held = tables.clone().held();
         // These volumes have rows that only other recorders hold.
@@ -112,7 +117,7 @@ impl Shared {
             .volumes
             .away()
             .filter(|(volume, content)| content.rows > 0 && held.volumes.get(volume.id).is_none());
-        let spread_until = elsewhere.map(|(volume, _)| volume.until).max();
+        let spread_until = elsewhere.map(|(volume, _)| volume.until).max().max(spread_until);
 
         let plan = self.checked_plan(correction, &tables, &held)?;
         refuse_expired(&self.windows_below_floors(&plan))?;
@@ -300,9 +305,7 @@ fn require_whole_rows(
     let until = plan.rollups.iter().map(|rollup| ceil(until, rollup.every)).max().unwrap_or(until);
     let time = timestamp_text(until);
     let what = format!("the rows before {time} are spread over several recorders");
-    if let Action::DeleteRows(rows) = &correction.action
-        && *rows.times.start() < until
-    {
+    if correction.tests_values_before(until) {
         let remedy = format!("add time >= '{time}', and delete older rows by time and tags");
         return Err(StoreError::uncorrectable(what, remedy));
     }

@@ -53,6 +53,12 @@ impl Correction {
         }
     }
 
+    /// Whether it selects rows from before a time by the values of their fields.
+    #[doc(hidden)]
+    pub fn tests_values_before(&self, time: i64) -> bool {
+        matches!(&self.action, Action::DeleteRows(rows) if *rows.times.start() < time)
+    }
+
     pub(crate) fn tables(&self) -> impl Iterator<Item = TableName> {
         self.tables.iter().cloned().map(TableName::from)
     }

@@ -34,10 +34,21 @@ impl Store {
         correction: &Correction,
         owners: Option<&Epochs>,
     ) -> Result<(), StoreError> {
+        self.check_correction_for_group(correction, owners, None)
+    }
+
+    /// Checks like [`Self::check_correction`], and also in place of a replica that lacks volumes up
+    /// to the time `spread_until`.
+    pub fn check_correction_for_group(
+        &self,
+        correction: &Correction,
+        owners: Option<&Epochs>,
+        spread_until: Option<i64>,
+    ) -> Result<(), StoreError> {
         if let Some(owners) = owners {
             self.require_same_owners(correction, owners)?;
         }
-        self.shared.check_as_replica(correction)
+        self.shared.check_as_replica(correction, spread_until)
     }
 
     /// Applies a committed correction. It may be retried after an error, but not after a success.
