@@ -10,10 +10,13 @@ use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
 
-use tidewire_store::checkpoint::{Checkpoint, DataFile, data_files, verify_other_files};
+use tempfile::TempDir;
+use tidewire_store::checkpoint::{Checkpoint, Companion, DataFile, data_files, verify_other_files};
+use tidewire_store::correction::last_position;
 use tidewire_store::replication::shards::Share;
-use tidewire_store::volumes::RemoteVolumes;
+use tidewire_store::volumes::{RemoteFiles, RemoteVolumes};
 
 use crate::manifest::{FORMAT, File, Volume};
 use crate::upload::{FileKey, Upload};
@@ -25,6 +28,10 @@ const MAX_OPEN_FILES: usize = 32;
 
 /// The limit on those rounds, in case the recording grows faster than it is copied.
 const MAX_ROUNDS: usize = 8;
+
+/// In a cluster, the checkpoint is taken this often until its volumes match it.
+const MAX_CHECKPOINTS: usize = 5;
+const CHECKPOINT_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -75,12 +82,11 @@ impl Repository {
             }
         }
 
-        let scratch = tempfile::tempdir().map_err(BackupError::io(&std::env::temp_dir()))?;
-        let is_copied = |file: &DataFile| copier.copied.contains_key(&file.name);
-        let checkpoint = Checkpoint::take_with(dir, scratch.path(), &self.companions, &is_copied)?;
-        let volume_ids: Vec<u64> = offloaded(&checkpoint).collect();
+        let ListedCheckpoint { checkpoint, volumes, _scratch } =
+            copier.take_checkpoint(&self.companions, remote_volumes)?;
         let CopiedCheckpoint { files, damage } = copier.copy_checkpoint(checkpoint)?;
-        let volumes = copier.copy_volumes(&volume_ids, remote_volumes)?;
+        let volumes = volumes.into_iter().map(|(id, files)| copier.copy_volume(id, &files));
+        let volumes = volumes.collect::<Result<_, _>>()?;
 
         let empty = Backup::empty(FORMAT, id, source.display().to_string());
         let backup = Backup { damage, files, volumes, ..empty };
@@ -133,7 +139,44 @@ struct CopiedCheckpoint {
     damage: Vec<String>,
 }
 
+/// A checkpoint, and the files of its offloaded volumes.
+struct ListedCheckpoint {
+    checkpoint: Checkpoint,
+    volumes: Vec<(u64, RemoteFiles)>,
+    _scratch: TempDir,
+}
+
 impl RecordingCopier<'_> {
+    /// Takes a checkpoint whose volumes have had the same corrections as its own files.
+    fn take_checkpoint(
+        &self,
+        companions: &[Companion],
+        other_recorders: Option<&dyn RemoteVolumes>,
+    ) -> Result<ListedCheckpoint, BackupError> {
+        let is_copied = |file: &DataFile| self.copied.contains_key(&file.name);
+        let mut attempt = 1;
+        loop {
+            let correction = last_position(self.dir)?;
+            let scratch = tempfile::tempdir().map_err(BackupError::io(&std::env::temp_dir()))?;
+            let checkpoint =
+                Checkpoint::take_with(self.dir, scratch.path(), companions, &is_copied)?;
+            let mut listed = self.list_volumes(&checkpoint, other_recorders);
+
+            if let Some(volume) = offloaded(&checkpoint).next()
+                && last_position(self.dir)? != correction
+            {
+                let what = "it is being corrected; try again".to_owned();
+                listed = Err(BackupError::Volume { volume, what });
+            }
+            // Another recorder refuses while it has applied a correction that this one has yet to.
+            if listed.is_ok() || other_recorders.is_none() || attempt == MAX_CHECKPOINTS {
+                return Ok(ListedCheckpoint { checkpoint, volumes: listed?, _scratch: scratch });
+            }
+            attempt += 1;
+            std::thread::sleep(CHECKPOINT_PAUSE);
+        }
+    }
+
     /// Copies the current data files, and returns how many were new.
     fn copy_new_data_files(&mut self) -> Result<usize, BackupError> {
         let mut new = data_files(self.dir)?;
@@ -196,15 +239,15 @@ impl RecordingCopier<'_> {
         Ok(CopiedCheckpoint { files, damage })
     }
 
-    /// Copies each volume from the recording's tier if that has it, and else from other recorders.
-    fn copy_volumes(
-        &mut self,
-        ids: &[u64],
+    /// Lists each volume in the recording's tier if that has it, and else on other recorders.
+    fn list_volumes(
+        &self,
+        checkpoint: &Checkpoint,
         other_recorders: Option<&dyn RemoteVolumes>,
-    ) -> Result<Vec<Volume>, BackupError> {
+    ) -> Result<Vec<(u64, RemoteFiles)>, BackupError> {
         let tier = tidewire_tiers::remote_volumes(self.dir);
         let mut volumes = Vec::new();
-        for &id in ids {
+        for id in offloaded(checkpoint) {
             let holder = match (tier.as_deref(), other_recorders) {
                 (Some(tier), _) if tier.holds(id) => tier,
                 (_, Some(recorders)) => recorders,
@@ -215,14 +258,14 @@ impl RecordingCopier<'_> {
                     return Err(BackupError::Volume { volume: id, what });
                 }
             };
-            volumes.push(self.copy_volume(id, holder)?);
+            let files =
+                holder.borrow(id).map_err(|what| BackupError::Volume { volume: id, what })?;
+            volumes.push((id, files));
         }
         Ok(volumes)
     }
 
-    fn copy_volume(&mut self, id: u64, holder: &dyn RemoteVolumes) -> Result<Volume, BackupError> {
-        let remote_files =
-            holder.borrow(id).map_err(|what| BackupError::Volume { volume: id, what })?;
+    fn copy_volume(&mut self, id: u64, remote_files: &RemoteFiles) -> Result<Volume, BackupError> {
         let mut files = Vec::new();
         for (index, remote) in remote_files.iter().enumerate() {
             let key = FileKey::of_volume_file(id, index, remote);

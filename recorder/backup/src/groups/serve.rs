@@ -13,6 +13,7 @@ use tempfile::TempDir;
 use tidewire_store::checkpoint::{
     Checkpoint, Companion, DataFile, OpenFile, RELEASED_COMPANIONS, verify_other_files,
 };
+use tidewire_store::correction::last_position;
 use tidewire_store::replication::shards::{GroupId, Service, Shards};
 use tidewire_store::replication::{ReplicaVolumes, ReplicatedLog, Replication};
 use tidewire_store::volumes::ReadAt;
@@ -153,6 +154,7 @@ impl BackupSession {
         let shards = log.shards().ok_or(ServeError::Stopping)?;
         let lag = catch_up(&*log);
         let scratch = tempfile::tempdir()?;
+        let correction = last_position(store.dir())?;
         let checkpoint =
             checkpoint_at_version(&store, companions, &*shards, group, version, scratch.path())?;
         let Some(checkpoint) = checkpoint else { return Ok(Response::OtherVersion) };
@@ -182,7 +184,13 @@ impl BackupSession {
         // volumes, so the version is checked again.
         log.catch_up();
         let is_current = shards.at_version(group, version, &mut || {});
-        Ok(if is_current { Response::Opened(listing) } else { Response::OtherVersion })
+        // The same goes for a correction, which the volumes would have and the checkpoint lack.
+        let is_corrected = !listing.volumes.is_empty() && last_position(store.dir())? != correction;
+        Ok(if is_current && !is_corrected {
+            Response::Opened(listing)
+        } else {
+            Response::OtherVersion
+        })
     }
 
     /// Serves a file of the recording's folder, and returns its entry for the listing.
