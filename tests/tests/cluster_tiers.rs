@@ -262,7 +262,9 @@ fn a_recorder_whose_tier_is_lost_shows_that_starts_and_fetches_it_again() {
     await_result(&nodes[2], 1);
     await_response(&nodes[0], "GET /health", "pass");
     let server = format!("http://{}", nodes[0].http);
-    cli(&["cluster", "verify", "--server", &server]).succeeds().stderr_contains(&["not compared"]);
+    let report = cli(&["cluster", "verify", "--json", "--server", &server]).succeeds().json();
+    assert!(report["groups"][0]["rows"].as_u64() >= Some(57), "{report}");
+    assert_eq!(report["groups"][0]["uncompared_rows"], 0, "{report}");
 }
 
 #[test]

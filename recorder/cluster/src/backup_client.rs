@@ -4,7 +4,7 @@
 //! data may be on other recorders only. This client asks for both.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidewire_store::volumes::{Item, ReadAt, RemoteFile, RemoteFiles, RemoteVolumes};
@@ -15,7 +15,7 @@ use crate::identity::Identity;
 use crate::raft::applied::AppliedState;
 use crate::raft::files;
 use crate::raft::files::CLUSTER_DIR;
-use crate::rpc::{Handshaker, Peer, Request, Response};
+use crate::rpc::{Handshaker, LastCorrection, Peer, Request, Response};
 use crate::volumes::serve::MAX_READ_BYTES;
 
 /// Connections to the recorder of a folder and to its peers. It fetches the volumes that only the
@@ -25,8 +25,7 @@ pub struct BackupClient {
     /// This is `None` if the folder does not say where its recorder listens.
     own_recorder: Option<Peer>,
     peers: Vec<Arc<Peer>>,
-    /// The log index that a peer must have applied to serve a volume.
-    applied_index: u64,
+    recording: PathBuf,
 }
 
 impl std::fmt::Debug for BackupClient {
@@ -66,7 +65,7 @@ impl BackupClient {
             runtime: Arc::new(runtime),
             own_recorder,
             peers,
-            applied_index: applied_state.applied_index(),
+            recording: recording.to_owned(),
         }))
     }
 
@@ -84,6 +83,17 @@ impl BackupClient {
         }
     }
 
+    /// Returns the request for a copy of a volume that fits the folder's files as they are now.
+    fn listing_request(&self, volume: u64) -> Result<impl Fn() -> Request, ClusterError> {
+        let saved: Option<AppliedState> =
+            files::read(&self.recording.join(CLUSTER_DIR).join(AppliedState::FILE))?;
+        let status = self.own_recorder.as_ref().and_then(|own| self.runtime.block_on(own.status()));
+        let saved_index = saved.map_or(0, |saved| saved.applied_index());
+        let applied_index = status.map_or(0, |status| status.applied).max(saved_index);
+        let exactly = Some(LastCorrection::of(&self.recording)?);
+        Ok(move || Request::ListVolume { volume, applied_index, exactly })
+    }
+
     /// Makes a file that `peer` has listed readable.
     fn remote_file(&self, peer: &Arc<Peer>, volume: u64, item: Item) -> RemoteFile {
         let Item { number, bytes, .. } = item;
@@ -97,10 +107,10 @@ impl BackupClient {
 impl RemoteVolumes for BackupClient {
     /// Returns the files of a volume from the first peer that has it.
     fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
+        let request = self.listing_request(volume).map_err(|error| error.to_string())?;
         let mut reasons = Vec::new();
         for peer in &self.peers {
-            let request = Request::ListVolume { volume, applied_index: self.applied_index };
-            let reason = match self.runtime.block_on(peer.request(request)) {
+            let reason = match self.runtime.block_on(peer.request(request())) {
                 Ok(Response::VolumeFiles { items: Some(items), .. }) => {
                     let files = items.into_iter().map(|item| self.remote_file(peer, volume, item));
                     return Ok(Arc::new(files.collect()));
@@ -139,7 +149,9 @@ impl ReadAt for BackupFile {
     fn read_at(&self, into: &mut [u8], mut offset: u64) -> io::Result<()> {
         for piece in into.chunks_mut(MAX_READ_BYTES as usize) {
             let length = piece.len() as u64;
-            let request = Request::Read { volume: self.volume, file: self.number, offset, length };
+            let size = Some(self.bytes);
+            let request =
+                Request::Read { volume: self.volume, file: self.number, offset, length, size };
             match self.runtime.block_on(self.peer.exchange(request, Default::default()))? {
                 (Response::Failed { what }, _) => return Err(io::Error::other(what)),
                 (_, bytes) if bytes.len() == piece.len() => piece.copy_from_slice(&bytes),

@@ -261,6 +261,12 @@ impl Drop for Cluster {
         // for minutes.
         self.recorder.is_stopped.store(true, Ordering::Relaxed);
         self.recorder.checksums.stop();
+
+        if self.is_replaced()
+            && let Err(error) = self.recorder.save_acknowledged_index()
+        {
+            tracing::warn!(%error, "queries may lack the newest rows until the recorder has caught up");
+        }
     }
 }
 

@@ -22,6 +22,7 @@ use tidewire_store::replication::{Change, ExpiryOrder, IdempotencyKey, Span, Wri
 use crate::checksums::ChecksumOrder;
 use crate::chunks::Chunks;
 use crate::shards::key_scope::KeyScope;
+use crate::shards::tickets::Ticket;
 use crate::volumes::PlacementCommand;
 
 /// The size of the length in front of a header or a command.
@@ -117,6 +118,15 @@ pub struct CommandHeader {
     /// Earlier releases ignore it, so it is proposed only if all replicas know it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub correction: Option<Box<Correction>>,
+    /// Identifies a correction or removal that several recorders may pass on to this group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ticket: Option<Ticket>,
+    /// All groups have the statement with this ticket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finished_ticket: Option<u64>,
+    /// The release of this member applies corrections and their tickets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub able_member: Option<u64>,
 }
 
 /// An Idempotency-Key that follows its rows to another group.
@@ -186,6 +196,8 @@ impl CommandHeader {
             || self.placement_command.is_some()
             || self.expiry.is_some()
             || self.checksum.is_some()
+            || self.finished_ticket.is_some()
+            || self.able_member.is_some()
     }
 }
 

@@ -163,10 +163,17 @@ impl Recorder {
         None
     }
 
+    /// Appends a command to the log. `None` if this recorder is not the leader, or the outcome is
+    /// unknown.
+    pub async fn submit_as_leader(&self, command: Bytes) -> Option<Applied> {
+        self.commit_missed_statements().await?;
+        self.batcher.submit(command).await
+    }
+
     async fn send_to_leader(&self, command: &Bytes) -> Option<Applied> {
         let leader = self.leader()?;
         if leader.node_id == self.node_id {
-            return self.batcher.submit(command.clone()).await;
+            return self.submit_as_leader(command.clone()).await;
         }
         match self.peer(&leader.address).call(Request::Propose, command.clone()).await {
             Ok(Response::Applied(applied)) => Some(applied),

@@ -25,8 +25,9 @@ use tokio::time::timeout;
 
 use crate::batcher::Batcher;
 use crate::checksums::{ChecksumReplica, ComparisonRequests};
+use crate::correction::CorrectionState;
 use crate::file_shipping::FileShipping;
-use crate::raft::files::CLUSTER_DIR;
+use crate::raft::files::{self, CLUSTER_DIR};
 use crate::raft::repair::Repair;
 use crate::raft::share::{OwnShare, Route};
 use crate::raft::state_machine::StateMachineHandles;
@@ -43,6 +44,8 @@ pub const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A leader without a quorum's acknowledgement for this long counts as partitioned.
 const QUORUM_TIMEOUT_MS: u64 = 2 * MAX_ELECTION_TIMEOUT_MS;
+
+const ACKNOWLEDGED_FILE: &str = "acknowledged.json";
 
 pub const NO_QUORUM: &str = "no quorum: too few recorders of the cluster are reachable";
 
@@ -88,6 +91,7 @@ pub struct Recorder {
     pub writers: Arc<RwLock<SeenWriters>>,
     /// Which recorders store old data.
     pub volumes: Arc<SharedPlacement>,
+    pub corrections: Arc<Mutex<CorrectionState>>,
     /// What this recorder has read of the volumes on its peers.
     pub remote_cache: RemoteCache,
     pub shipping: FileShipping,
@@ -150,6 +154,7 @@ impl Recorder {
             applied_index,
             writers,
             volumes,
+            corrections,
             seq_index,
             share,
             unapplied,
@@ -166,6 +171,7 @@ impl Recorder {
             acknowledged_index: AtomicU64::default(),
             writers,
             volumes,
+            corrections,
             remote_cache: RemoteCache::default(),
             shipping: FileShipping::new(seq_index),
             store: Arc::downgrade(store),
@@ -243,6 +249,11 @@ impl Recorder {
         self.volumes.placement.read().keeps(volume, self.node_id)
     }
 
+    /// Whether a volume was given up.
+    pub fn is_lost(&self, volume: u64) -> bool {
+        self.volumes.placement.read().volumes.get(&volume).is_some_and(|placed| placed.lost)
+    }
+
     /// Waits until the log is applied up to `index`, and returns the applied index. `None` after
     /// `max_wait`.
     pub async fn wait_applied(&self, index: u64, max_wait: Duration) -> Option<u64> {
@@ -251,6 +262,21 @@ impl Recorder {
             Ok(Ok(applied)) => Some(*applied),
             _ => None,
         }
+    }
+
+    /// Leaves the acknowledged index to the next start. That installs a snapshot, which may be older
+    /// than writes that clients have been told of.
+    pub fn save_acknowledged_index(&self) -> std::io::Result<()> {
+        let index = self.acknowledged_index.load(Ordering::Acquire);
+        files::write(&self.dir.join(ACKNOWLEDGED_FILE), &index)
+    }
+
+    /// Takes over what [`Self::save_acknowledged_index`] has left.
+    pub fn restore_acknowledged_index(&self) -> std::io::Result<()> {
+        let file = self.dir.join(ACKNOWLEDGED_FILE);
+        let Some(index) = files::read_if_intact(&file) else { return Ok(()) };
+        self.acknowledged_index.store(index, Ordering::Release);
+        std::fs::remove_file(file)
     }
 
     /// Waits a moment for this recorder to apply its leader's log.

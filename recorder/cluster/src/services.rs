@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use tidewire_idl::SampleInfo;
 use tidewire_store::correction::Correction;
 use tidewire_store::deletion::Deletion;
-use tidewire_store::replication::checksum::Comparison;
+use tidewire_store::replication::checksum::{Comparison, GroupComparison};
 use tidewire_store::replication::restore::Part;
 use tidewire_store::replication::shards::{Service, Shards};
 use tidewire_store::replication::{
@@ -165,6 +165,10 @@ impl ReplicaVolumes for RunningServices {
         self.0.remote_cache.failed_reads.load(Ordering::Acquire)
     }
 
+    fn generation(&self) -> u64 {
+        self.0.volumes.generation.load(Ordering::Acquire)
+    }
+
     fn tier(&self) -> Option<Arc<dyn RemoteVolumes>> {
         self.0.tier()
     }
@@ -197,6 +201,10 @@ impl Membership for RunningServices {
     }
 
     fn compare_replicas(&self, request: u64) -> Option<Vec<Comparison>> {
+        Some(self.compare_groups(request)?.into_iter().map(|group| group.comparison).collect())
+    }
+
+    fn compare_groups(&self, request: u64) -> Option<Vec<GroupComparison>> {
         self.0
             .block_on(|recorder| async move { recorder.poll_comparisons(request).await })
             .flatten()

@@ -39,8 +39,8 @@ use crate::rpc_handler::RpcHandler;
 use crate::shards::{self, GroupLink, ShardState};
 use crate::tasks::Tasks;
 use crate::{
-    ClusterError, ClusterOptions, Extensions, checksums, expiry, failure_detector, file_shipping,
-    gossip, heal, maintenance, volumes, watch,
+    ClusterError, ClusterOptions, Extensions, checksums, correction, expiry, failure_detector,
+    file_shipping, gossip, heal, maintenance, volumes, watch,
 };
 
 /// Starts Raft, the RPC server and all background tasks on the current runtime. Returns the
@@ -89,6 +89,7 @@ pub async fn start(
     let shard_state = ShardState::new(extensions.records, extensions.sharding);
     let recorder = Recorder::new(raft, link, shard_state, handles, store);
     *recorder.repair.lock() = repair;
+    recorder.restore_acknowledged_index().map_err(ClusterError::io(&folder.cluster_dir))?;
     recorder.unsynced_gossip.store(extensions.gossip.len(), Ordering::Release);
 
     let handler =
@@ -365,9 +366,11 @@ fn spawn_background_tasks(
     tasks.spawn(watch::follow_elections(recorder.clone(), store.activity().clone()));
     tasks.spawn(expiry::run(recorder.clone(), store.clone()));
     tasks.spawn(checksums::leader::run(recorder.clone()));
+    tasks.spawn(correction::announce_ability(recorder.clone()));
     tasks.spawn(failure_detector::run(recorder.clone()));
     tasks.spawn(file_shipping::ship(recorder.clone(), store.clone()));
     tasks.spawn(volumes::reconcile::run(recorder.clone(), store.clone()));
+    tasks.spawn(volumes::reconcile::run_history_upkeep(recorder.clone()));
     tasks.spawn(volumes::leader::run(recorder.clone(), store.clone()));
     shards::spawn_tasks(recorder);
 }

@@ -3,6 +3,7 @@
 mod file_shipping;
 mod replication;
 mod shards;
+mod volumes;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,4 +35,11 @@ fn until(what: &str, mut done: impl FnMut() -> bool) {
         assert!(begun.elapsed() < Duration::from_secs(60), "gave up waiting until {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
+}
+
+/// Counts the members that a recorder has saved as able to apply corrections.
+fn able_members(recording: &std::path::Path) -> usize {
+    let state = std::fs::read(recording.join("cluster/applied.json")).unwrap_or_default();
+    let state = serde_json::from_slice::<serde_json::Value>(&state).unwrap_or_default();
+    state["corrections"]["able_members"].as_array().map_or(0, Vec::len)
 }

@@ -6,6 +6,7 @@
 //! data to the others. Every write here covers all points, so a complete result counts `POINTS`.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +14,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidewire_cluster::{Cluster, ClusterError, ClusterOptions, Extensions};
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
+use tidewire_store::correction::{Action, Correction};
 use tidewire_store::deletion::Deletion;
+use tidewire_store::files::{Files, LogFile, OsFiles};
 use tidewire_store::replication::shards::{GroupChange, ShardMap};
 use tidewire_store::replication::{Captured, Change, IdempotencyKey, Samples, WriteOutcome};
 use tidewire_store::tables::Policy;
@@ -22,7 +25,7 @@ use tidewire_store::{
     Want,
 };
 
-use crate::{Node, until};
+use crate::{Node, able_members, until};
 
 const HOUR: i64 = 3_600_000_000_000;
 const POINTS: usize = 40;
@@ -46,7 +49,16 @@ fn start_node(
     join: Option<&Node>,
     role: Role,
 ) -> Result<Node, ClusterError> {
-    let store = Arc::new(Store::open(dir, StoreOptions::default()).unwrap());
+    start_on(Store::open(dir, StoreOptions::default()).unwrap(), group, join, role)
+}
+
+fn start_on(
+    store: Store,
+    group: &str,
+    join: Option<&Node>,
+    role: Role,
+) -> Result<Node, ClusterError> {
+    let store = Arc::new(store);
     let mut options = ClusterOptions::new("127.0.0.1:0".parse().unwrap());
     options.join.extend(join.map(Node::address));
     let mut extensions = Extensions::default();
@@ -345,4 +357,119 @@ fn a_group_that_lags_does_not_repeat_the_samples_of_a_removed_captor() {
     until("the new samples are stored", || sample_counts(&[&b]).contains_key(&2));
 
     assert_eq!(sample_counts(&[&b]), [(1, POINTS), (2, POINTS)].into());
+}
+
+/// A disk on which the creation of a data file waits while the gate is closed.
+#[derive(Debug, Default)]
+struct GatedFiles {
+    is_closed: AtomicBool,
+    is_waiting: AtomicBool,
+}
+
+impl Files for GatedFiles {
+    fn create(&self, path: &Path) -> io::Result<Box<dyn LogFile>> {
+        if path.parent().is_some_and(|folder| folder.ends_with("parts")) {
+            self.is_waiting.store(self.is_closed.load(Ordering::SeqCst), Ordering::SeqCst);
+            until("the gate opens", || !self.is_closed.load(Ordering::SeqCst));
+        }
+        OsFiles.create(path)
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Box<dyn LogFile>> {
+        OsFiles.open(path)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        OsFiles.remove(path)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        OsFiles.rename(from, to)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        OsFiles.sync_dir(dir)
+    }
+
+    fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
+        OsFiles.free_bytes(dir)
+    }
+}
+
+fn has_table(node: &Node, name: &str) -> bool {
+    node.store.catalog().tables.contains(&TableName::new(name))
+}
+
+fn rename_to_load(store: &Store, _first_time: i64) -> Result<(), StoreError> {
+    let renaming = Action::RenameTable { to: "load".into() };
+    store.correct(&Correction::new(&[TableName::new("cpu")], renaming))
+}
+
+/// Returns group `a`, which has applied a statement to `cpu`. Group `b` has stopped before it could.
+/// The statement gets the time of the first of two writes.
+fn interrupt(dir: &Path, statement: fn(&Store, i64) -> Result<(), StoreError>) -> Node {
+    let files = Arc::new(GatedFiles::default());
+    let options = StoreOptions { files: files.clone(), ..StoreOptions::default() };
+    let store = Store::open(dir.join("a"), options).unwrap();
+    let a = start_on(store, "a", None, Role::StoresOnly).unwrap();
+    until("the group is ready", || a.store.replicator().unwrap().trouble().is_none());
+    let b = start_group(dir, "b", Some(&a), Role::StoresOnly);
+    until("both have announced their release", || {
+        ["a", "b"].iter().all(|name| able_members(&dir.join(name)) == 1)
+    });
+    let time = (a.store.now() / HOUR + 2) * HOUR;
+    a.store.write(row_per_point(&a.store, time, 1)).unwrap();
+    a.store.write(row_per_point(&a.store, time + 1, 2)).unwrap();
+    a.store.seal().unwrap();
+    assert!(has_table(&a, "cpu") && has_table(&b, "cpu"));
+
+    // The second group fails while the first is rewriting its file.
+    files.is_closed.store(true, Ordering::SeqCst);
+    let error = std::thread::scope(|scope| {
+        let correcting = scope.spawn(|| statement(&a.store, time));
+        until("the rewrite has begun", || files.is_waiting.load(Ordering::SeqCst));
+        b.stop();
+        files.is_closed.store(false, Ordering::SeqCst);
+        correcting.join().unwrap().unwrap_err()
+    });
+    assert!(error.to_string().contains("finishes by itself"), "{error}");
+    a
+}
+
+#[test]
+fn a_correction_reaches_a_group_that_has_failed_in_the_middle_of_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let a = interrupt(dir.path(), rename_to_load);
+
+    let b = start_node(&dir.path().join("b"), "b", Some(&a), Role::StoresOnly).unwrap();
+
+    until("it has the new name", || has_table(&b, "load") && !has_table(&b, "cpu"));
+}
+
+#[test]
+fn a_correction_that_a_group_has_missed_spares_its_later_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let a = interrupt(dir.path(), rename_to_load);
+
+    let b = start_node(&dir.path().join("b"), "b", Some(&a), Role::StoresOnly).unwrap();
+    let later = b.store.now() + 3 * HOUR;
+    until("it takes writes", || b.store.write(row_per_point(&b.store, later, 3)).is_ok());
+
+    until("it has the new name", || has_table(&b, "load"));
+    assert!(has_table(&b, "cpu"), "the later rows were renamed too");
+}
+
+#[test]
+fn a_deletion_reaches_a_group_that_has_failed_in_the_middle_of_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let a = interrupt(dir.path(), |store, first_time| {
+        store.delete_where(&Deletion::of(&TableName::new("cpu"), false, &(0..=first_time)))
+    });
+
+    let b = start_node(&dir.path().join("b"), "b", Some(&a), Role::StoresOnly).unwrap();
+
+    until("only the second write is left", || {
+        let counts = row_counts(&[&a, &b]);
+        counts.into_iter().map(|((_, value), count)| (value, count)).eq([(2, POINTS)])
+    });
 }

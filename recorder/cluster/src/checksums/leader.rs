@@ -5,16 +5,20 @@
 //! 2. It commits an order, at which each replica starts to compute its checksums.
 //! 3. It collects the checksums, and tells each replica whether it agrees with the majority.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tidewire_store::replication::checksum::{Checksum, Comparison, Floors, Scope};
+use tidewire_store::replication::checksum::{
+    Checksum, Comparison, Floors, GroupComparison, PartChecksums, Scope,
+};
+use tidewire_store::volumes::VolumeState;
 use tokio::sync::Notify;
-use tokio::task::spawn_blocking;
+use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::parts::{self, PartVerdicts, PartsByReplica, VolumeFacts};
 use super::schedule::{self, MIN_REST};
 use super::verdict::{self, ChecksumsByReplica, ReplicaVerdict};
 use super::{ChecksumError, ChecksumOrder, ChecksumRequest, ChecksumResponse};
@@ -41,12 +45,12 @@ pub struct ComparisonRequests {
 
 struct ComparisonRequest {
     id: u64,
-    result: Option<Comparison>,
+    result: Option<GroupComparison>,
 }
 
 impl ComparisonRequests {
     /// Adds a request unless it is known, and returns its result.
-    pub fn poll(&self, id: u64) -> Option<Comparison> {
+    pub fn poll(&self, id: u64) -> Option<GroupComparison> {
         let mut latest = self.latest.lock();
         if let Some(request) = latest.iter().find(|request| request.id == id) {
             return request.result.clone();
@@ -65,7 +69,7 @@ impl ComparisonRequests {
         latest.iter().filter(|request| request.result.is_none()).map(|request| request.id).collect()
     }
 
-    fn answer(&self, ids: &[u64], comparison: &Comparison) {
+    fn answer(&self, ids: &[u64], comparison: &GroupComparison) {
         for request in self.latest.lock().iter_mut() {
             if ids.contains(&request.id) {
                 request.result = Some(comparison.clone());
@@ -90,12 +94,11 @@ pub async fn run(recorder: Arc<Recorder>) {
 
         let began = Instant::now();
         let outcome = run_round(&recorder, is_routine).await;
-        let mut comparison = outcome.unwrap_or_else(|problem| Comparison {
-            problems: vec![problem.to_string()],
-            ..Comparison::default()
+        let mut result = outcome.unwrap_or_else(|problem| {
+            Comparison { problems: vec![problem.to_string()], ..Comparison::default() }.into()
         });
-        comparison.group = recorder.group_name().unwrap_or_default();
-        requests.answer(&unanswered, &comparison);
+        result.comparison.group = recorder.group_name().unwrap_or_default();
+        requests.answer(&unanswered, &result);
 
         last_round = began.elapsed();
         resting_since = Instant::now();
@@ -116,7 +119,10 @@ async fn is_routine_round_due(
     resting_since.elapsed() >= schedule::rest(last_round, stats.bytes_on_disk)
 }
 
-async fn run_round(recorder: &Recorder, is_routine: bool) -> Result<Comparison, ChecksumError> {
+async fn run_round(
+    recorder: &Recorder,
+    is_routine: bool,
+) -> Result<GroupComparison, ChecksumError> {
     let mut round = ChecksumRound { recorder, number: random_id(), problems: Vec::new() };
     let voters = recorder.voter_addresses();
     let (announced, scope) = round.announce(&voters).await?;
@@ -125,18 +131,43 @@ async fn run_round(recorder: &Recorder, is_routine: bool) -> Result<Comparison, 
     let header = CommandHeader { checksum: Some(order.into()), ..CommandHeader::default() };
     recorder.submit(header, Vec::new()).await?;
 
-    let mut collected = ChecksumsByReplica::new();
-    for address in announced {
-        match round.collect(&address).await {
-            Ok(checksums) => {
-                collected.insert(address, checksums);
-            }
-            Err(why) => round.leave_out(&address, &why),
-        }
+    let (collected, collected_parts) = round.collect_all(announced, &scope).await;
+    let mut result = verdict::compare(&collected, voters.len(), &scope);
+    let mut verdicts = BTreeMap::new();
+    for address in collected.keys() {
+        verdicts
+            .insert(address.clone(), ReplicaVerdict::on(address, &result.comparison.differences));
     }
-    let comparison = verdict::compare(&collected, voters.len(), &scope);
-    round.send_verdicts(&comparison).await;
-    Ok(Comparison { problems: round.problems, ..comparison })
+
+    let store = recorder.open_store()?;
+    let states = block_in_place(|| store.volumes());
+    let volumes = volume_facts(recorder, &states, voters.len(), &scope);
+    let part_verdicts =
+        parts::compare(&collected_parts, &volumes, voters.len(), &scope, &mut result);
+    round.send_verdicts(verdicts, part_verdicts).await;
+
+    let has_all_parts = collected_parts.len() == collected.len()
+        && states.last().is_some_and(|newest| scope.start <= newest.volume.until);
+    result.comparison.from_ns = (scope.start > i64::MIN && !has_all_parts).then_some(scope.start);
+    result.comparison.problems = round.problems;
+    Ok(result)
+}
+
+fn volume_facts(
+    recorder: &Recorder,
+    states: &[VolumeState],
+    voters: usize,
+    scope: &Scope,
+) -> BTreeMap<u64, VolumeFacts> {
+    let placement = recorder.volumes.placement.read();
+    let mut facts = BTreeMap::new();
+    for VolumeState { volume, content, .. } in states {
+        let copies =
+            placement.volumes.get(&volume.id).map_or(voters, |placed| placed.replicas.len());
+        let old_rows = if content.first < scope.start { content.rows + content.samples } else { 0 };
+        facts.insert(volume.id, VolumeFacts { copies, old_rows });
+    }
+    facts
 }
 
 struct ChecksumRound<'a> {
@@ -182,6 +213,39 @@ impl ChecksumRound<'_> {
         Ok((announced, scope))
     }
 
+    /// Collects from the replicas that take part, and leaves out those that fail.
+    async fn collect_all(
+        &mut self,
+        announced: Vec<String>,
+        scope: &Scope,
+    ) -> (ChecksumsByReplica, PartsByReplica) {
+        let mut collected = ChecksumsByReplica::new();
+        let mut collected_parts = PartsByReplica::new();
+        for address in announced {
+            match self.collect(&address).await {
+                Ok(checksums) => drop(collected.insert(address.clone(), checksums)),
+                Err(why) => {
+                    self.leave_out(&address, &why);
+                    continue;
+                }
+            }
+            if scope.start > i64::MIN
+                && let Some(parts) = self.collect_parts(&address).await
+            {
+                collected_parts.insert(address, parts);
+            }
+        }
+        (collected, collected_parts)
+    }
+
+    /// Returns `None` above all for an earlier release, which does not compare old data.
+    async fn collect_parts(&self, address: &str) -> Option<Vec<PartChecksums>> {
+        match self.ask(address, ChecksumRequest::CollectParts).await {
+            Ok(ChecksumResponse::Parts(parts)) => Some(parts),
+            _ => None,
+        }
+    }
+
     /// Polls a replica until it has computed its checksums.
     async fn collect(&self, address: &str) -> Result<Vec<Checksum>, ChecksumError> {
         let began = Instant::now();
@@ -196,15 +260,24 @@ impl ChecksumRound<'_> {
         }
     }
 
-    async fn send_verdicts(&self, comparison: &Comparison) {
+    /// Tells each replica its verdict, by address. One that misses it gets that of the next round.
+    async fn send_verdicts(
+        &self,
+        verdicts: BTreeMap<String, ReplicaVerdict>,
+        mut parts: PartVerdicts,
+    ) {
         // A comparison that lacks a replica cannot take back what an earlier one has found.
         let is_complete = self.problems.is_empty();
-        for address in &comparison.compared {
-            let verdict = ReplicaVerdict::on(address, &comparison.differences);
-            if is_complete || verdict != ReplicaVerdict::Agrees {
-                // A replica that misses it gets the next one.
-                let _ = self.ask(address, ChecksumRequest::Verdict(verdict)).await;
+        for (address, mut verdict) in verdicts {
+            if verdict == ReplicaVerdict::Agrees {
+                verdict = parts.replicas.remove(&address).unwrap_or(verdict);
             }
+            if is_complete || verdict != ReplicaVerdict::Agrees {
+                let _ = self.ask(&address, ChecksumRequest::Verdict(verdict)).await;
+            }
+        }
+        for (address, volumes) in parts.outvoted_copies {
+            let _ = self.ask(&address, ChecksumRequest::OutvotedCopies(volumes)).await;
         }
     }
 }

@@ -3,16 +3,19 @@
 //!
 //! The `leader` announces a round to each `replica`, and commits a [`ChecksumOrder`]. Each replica
 //! takes a snapshot when it applies that, and reads it in the background. The leader collects the
-//! checksums, and sends out the `verdict`.
+//! checksums, and sends out the `verdict`. Old data that not all replicas have is compared in `parts`.
 
 pub mod leader;
+mod parts;
 mod replica;
 mod schedule;
 mod verdict;
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use tidewire_store::StoreError;
-use tidewire_store::replication::checksum::{Checksum, Scope};
+use tidewire_store::replication::checksum::{Checksum, PartChecksums, Scope};
 
 pub use leader::ComparisonRequests;
 pub use replica::ChecksumReplica;
@@ -61,7 +64,11 @@ pub enum ChecksumRequest {
     },
     /// Polls for the checksums.
     Collect,
+    /// Asks for the checksums of the old data, once those of the rest are collected.
+    CollectParts,
     Verdict(ReplicaVerdict),
+    /// The replica's copies of these volumes differ from the majority.
+    OutvotedCopies(BTreeSet<u64>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -69,5 +76,6 @@ pub enum ChecksumResponse {
     Scope(Scope),
     Pending,
     Checksums(Vec<Checksum>),
+    Parts(Vec<PartChecksums>),
     Done,
 }

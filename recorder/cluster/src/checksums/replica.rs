@@ -12,9 +12,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tidewire_store::Store;
 use tidewire_store::activity::Work;
-use tidewire_store::replication::checksum::Checksum;
+use tidewire_store::replication::checksum::{Checksum, PartChecksums};
 
 use super::{ChecksumError, ChecksumOrder, ChecksumRequest, ChecksumResponse};
+use crate::volumes::SharedPlacement;
 
 /// A replica that has not applied the order after this long is left out of the round.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -23,7 +24,12 @@ const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
 /// keep obsolete files for too long.
 const ROUTINE_NICENESS: i32 = 10;
 
-type ChecksumResult = Result<Vec<Checksum>, ChecksumError>;
+type ChecksumResult = Result<Computed, ChecksumError>;
+
+struct Computed {
+    checksums: Vec<Checksum>,
+    parts: Vec<PartChecksums>,
+}
 
 /// The last round that was announced to this replica.
 #[derive(Default)]
@@ -39,6 +45,8 @@ enum RoundStage {
     Announced(Instant),
     Computing(Computation),
     Failed(String),
+    /// The checksums of the old data have yet to be collected.
+    Parts(Vec<PartChecksums>),
     Collected,
 }
 
@@ -52,6 +60,7 @@ impl ChecksumReplica {
     pub fn respond(
         &self,
         store: &Store,
+        volumes: &SharedPlacement,
         round: u64,
         request: ChecksumRequest,
     ) -> Result<ChecksumResponse, ChecksumError> {
@@ -67,6 +76,16 @@ impl ChecksumReplica {
             (ChecksumRequest::Collect, Some(this_round)) => this_round.stage.collect(),
             (ChecksumRequest::Verdict(verdict), Some(_)) => {
                 store.set_divergence(verdict.problem(store.dir()));
+                Ok(ChecksumResponse::Done)
+            }
+            (ChecksumRequest::CollectParts, Some(this_round)) => {
+                match std::mem::replace(&mut this_round.stage, RoundStage::Collected) {
+                    RoundStage::Parts(parts) => Ok(ChecksumResponse::Parts(parts)),
+                    _ => Err(ChecksumError::AlreadyCollected),
+                }
+            }
+            (ChecksumRequest::OutvotedCopies(ids), Some(_)) => {
+                volumes.outvoted.lock().extend(ids);
                 Ok(ChecksumResponse::Done)
             }
             (_, None) => Err(ChecksumError::OtherRound),
@@ -107,10 +126,12 @@ impl RoundStage {
                     return Ok(ChecksumResponse::Pending);
                 };
                 *self = Self::Collected;
-                computed.map(ChecksumResponse::Checksums)
+                let Computed { checksums, parts } = computed?;
+                *self = Self::Parts(parts);
+                Ok(ChecksumResponse::Checksums(checksums))
             }
             Self::Failed(why) => Err(ChecksumError::NotStarted(why.clone())),
-            Self::Collected => Err(ChecksumError::AlreadyCollected),
+            Self::Parts(_) | Self::Collected => Err(ChecksumError::AlreadyCollected),
         }
     }
 }
@@ -130,10 +151,14 @@ impl Computation {
                 // ends sooner.
                 let _ = rustix::process::nice(ROUTINE_NICENESS);
             }
-            let checksums = snapshot.checksums(&|| cancelled.load(Ordering::Relaxed))?;
-            let rows: u64 = checksums.iter().map(|checksum| checksum.rows).sum();
+            let is_cancelled = || cancelled.load(Ordering::Relaxed);
+            let checksums = snapshot.checksums(&is_cancelled)?;
+            // To download a whole tier may cost money, so that is left to a user's request.
+            let parts = snapshot.part_checksums(!is_routine, &is_cancelled)?;
+            let all = checksums.iter().chain(parts.iter().flat_map(|part| &part.checksums));
+            let rows: u64 = all.map(|checksum| checksum.rows).sum();
             activity.report(Work::Checksum, began, snapshot.bytes(), format_args!("{rows} rows"));
-            Ok(checksums)
+            Ok(Computed { checksums, parts })
         };
 
         let thread = std::thread::Builder::new().name("checksum".into()).spawn(compute);

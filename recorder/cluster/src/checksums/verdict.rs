@@ -8,7 +8,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::Problem;
-use tidewire_store::replication::checksum::{Checksum, Comparison, Difference, Scope};
+use tidewire_store::replication::checksum::{
+    Checksum, Comparison, Difference, GroupComparison, Scope,
+};
 
 /// The checksums of each replica that has computed them, by its address.
 pub type ChecksumsByReplica = BTreeMap<String, Vec<Checksum>>;
@@ -56,16 +58,17 @@ impl ReplicaVerdict {
                 file: recording.to_owned(),
                 offset: 0,
                 what: format!("the replicas differ in {table:?}, and no majority decides"),
-                remedy: "`tidewire cluster verify` shows their rows; give the wrong one an empty \
-                     folder"
-                    .to_owned(),
+                remedy:
+                    "`tidewire cluster verify` shows their rows; repeat the statement that one \
+                     has missed, or give it an empty folder"
+                        .to_owned(),
             }),
         }
     }
 }
 
 /// Compares the checksums of a group that has so many voters.
-pub fn compare(collected: &ChecksumsByReplica, voters: usize, scope: &Scope) -> Comparison {
+pub fn compare(collected: &ChecksumsByReplica, voters: usize, scope: &Scope) -> GroupComparison {
     // The checksums are regrouped by table, and then by address. A topic may have a table's name.
     let mut tables: BTreeMap<(&String, bool), BTreeMap<&String, &Checksum>> = BTreeMap::new();
     for (address, checksums) in collected {
@@ -77,13 +80,14 @@ pub fn compare(collected: &ChecksumsByReplica, voters: usize, scope: &Scope) -> 
 
     let mut comparison =
         Comparison { compared: collected.keys().cloned().collect(), ..Comparison::default() };
-    comparison.from_ns = (scope.start > i64::MIN).then_some(scope.start);
+    let mut uncompared_rows = 0;
     for ((table, _), checksums) in tables {
         let starts = || checksums.values().map(|checksum| checksum.start);
         // A replica has removed data since the round began, has another retention, or has removed
         // rows from the future.
         if starts().min() != starts().max() || starts().any(|start| start > scope.now) {
             comparison.skipped.push(table.clone());
+            uncompared_rows += checksums.values().map(|checksum| checksum.rows).max().unwrap_or(0);
             continue;
         }
 
@@ -100,7 +104,9 @@ pub fn compare(collected: &ChecksumsByReplica, voters: usize, scope: &Scope) -> 
             None => comparison.rows += contents.values().next().map_or(0, |content| content.rows),
         }
     }
-    comparison
+    let mut result = GroupComparison::from(comparison);
+    result.uncompared_rows = uncompared_rows;
+    result
 }
 
 /// Compares the content of one table on each replica, by address. Returns `None` if all agree.
@@ -153,7 +159,7 @@ mod tests {
     ) -> Vec<ReplicaVerdict> {
         let collected: ChecksumsByReplica = (0..N).map(|at| at.to_string()).zip(replicas).collect();
         let scope = Scope { now: 100, start: 0, floors: Default::default(), has_size_limit };
-        let comparison = compare(&collected, voters, &scope);
+        let comparison = compare(&collected, voters, &scope).comparison;
         collected
             .keys()
             .map(|address| ReplicaVerdict::on(address, &comparison.differences))

@@ -14,7 +14,9 @@ use tidewire_store::replication::shards::Share;
 use super::LogId;
 use super::writers::SeenWriters;
 use crate::command::CommandHeader;
+use crate::correction::CorrectionState;
 use crate::volumes::Placement;
+use crate::volumes::history::RewriteHistory;
 
 /// A session that proposed nothing for this many entries has ended, since retries last only
 /// seconds. Clocks can jump, so entries are counted.
@@ -35,6 +37,12 @@ pub struct AppliedState {
     /// Which recorders store each volume of old data.
     #[serde(default)]
     pub placement: Placement,
+    /// The deletions and corrections that a copy of a volume may have missed. Earlier releases kept
+    /// none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rewrites: Option<RewriteHistory>,
+    #[serde(default)]
+    pub corrections: CorrectionState,
     /// The recording may contain parts of the entries up to this one.
     #[serde(default)]
     pub ahead: u64,
@@ -73,6 +81,12 @@ impl AppliedState {
 
     pub fn applied_index(&self) -> u64 {
         self.applied.map_or(0, |id| id.index)
+    }
+
+    /// The last entry that the recording is known to contain, which may be beyond the applied one.
+    pub fn contained_index(&self) -> u64 {
+        let correction = self.contained_correction.map(|position| position.entry);
+        self.contained_volume.max(correction).unwrap_or(0).max(self.applied_index())
     }
 
     /// Notes a command, and returns whether it appears for the first time. The result is the same

@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::deletion::Deletion;
-use tidewire_store::replication::checksum::Comparison;
+use tidewire_store::replication::checksum::GroupComparison;
 use tidewire_store::replication::shards::{Epochs, GroupChange, GroupId, GroupStatus, ShardMap};
 use tidewire_store::replication::{Span, Table};
 use tidewire_store::tables::Database;
 
 use crate::command::InstanceEnd;
 use crate::correction::{CheckRequest, CheckVerdict};
+use crate::shards::tickets::UnfinishedStatement;
 
 /// Databases with their retention policies, by name.
 pub type Databases = BTreeMap<String, Database>;
@@ -53,6 +54,8 @@ pub enum GroupRequest {
     Stored { after: u64 },
     /// To a leader: starts or polls a comparison of its replicas.
     Compare { request: u64 },
+    /// To the coordinator: the statements that some group may lack.
+    UnfinishedStatements,
     /// To the coordinator: creates a group.
     Add(Newcomer),
     /// To the coordinator: a leader reports its group, and gets the databases and retention
@@ -81,6 +84,9 @@ pub enum GroupResponse {
     Map {
         applied: u64,
         newer: Option<ShardMap>,
+        /// All members of its group apply [tickets](crate::shards::tickets).
+        #[serde(default)]
+        applies_tickets: bool,
     },
     Databases(Databases),
     Status(GroupStatus),
@@ -93,7 +99,8 @@ pub enum GroupResponse {
     Pending,
     /// Whether the group has each item of a `Seen` or `Stored` request.
     Seen(Vec<bool>),
-    Compared(Comparison),
+    Compared(GroupComparison),
+    UnfinishedStatements(Vec<UnfinishedStatement>),
     Checked(CheckVerdict),
     /// An error that no other recorder of the group would change.
     Refused(String),

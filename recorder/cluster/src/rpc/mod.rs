@@ -15,10 +15,14 @@ mod peer;
 mod server;
 mod stream;
 
+use std::collections::BTreeSet;
 use std::io;
+use std::path::Path;
 
 use openraft::raft::{AppendEntriesResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
+use tidewire_store::StoreError;
+use tidewire_store::correction::{LogPosition, last_position};
 use tidewire_store::replication::shards::{GroupId, Service};
 use tidewire_store::volumes::Item;
 
@@ -94,9 +98,19 @@ pub enum Request {
         volume: u64,
         #[serde(rename = "reached")]
         applied_index: u64,
+        /// A backup cannot catch up with a later correction, so it names the one that it needs.
+        #[serde(default)]
+        exactly: Option<LastCorrection>,
     },
-    /// Reads from a file that `ListVolume` has listed.
-    Read { volume: u64, file: u64, offset: u64, length: u64 },
+    /// Reads from a file that `ListVolume` has listed with this `size`.
+    Read {
+        volume: u64,
+        file: u64,
+        offset: u64,
+        length: u64,
+        #[serde(default)]
+        size: Option<u64>,
+    },
     /// Asks which of these volumes the recorder stores and is a replica of.
     Has { volumes: Vec<u64> },
     /// The payload has files of rows that the follower has in memory.
@@ -141,6 +155,9 @@ pub enum Response {
         items: Option<Vec<Item>>,
         #[serde(rename = "reached")]
         applied_index: u64,
+        /// The files have had no correction after this entry. Earlier releases do not tell.
+        #[serde(default)]
+        last_correction: Option<u64>,
     },
     /// The request has succeeded. Its result, if it has one, is the payload.
     Bytes,
@@ -194,6 +211,24 @@ pub struct NodeStatus {
     /// Whether its release applies corrections of history.
     #[serde(default)]
     pub corrects: bool,
+    /// Its copies of volumes have had the deletions and corrections up to this entry.
+    #[serde(default)]
+    pub rewrites_needed_after: Option<u64>,
+    /// The volumes of which it has a copy that is not up to date yet.
+    #[serde(default)]
+    pub restorable_volumes: BTreeSet<u64>,
+}
+
+/// The last correction that a recording has had, if any.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastCorrection {
+    position: Option<LogPosition>,
+}
+
+impl LastCorrection {
+    pub fn of(recording: &Path) -> Result<Self, StoreError> {
+        Ok(Self { position: last_position(recording)? })
+    }
 }
 
 impl Response {

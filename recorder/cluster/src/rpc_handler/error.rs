@@ -26,6 +26,8 @@ pub enum RequestError {
     NoLeader,
     #[error("it has not applied the log that far yet")]
     NotApplied,
+    #[error("its copy has not had the same corrections as this folder; back up a running recorder")]
+    OtherCorrection,
     #[error("it lags behind the leader")]
     Lagging,
     #[error("only a new connection can be upgraded")]

@@ -26,7 +26,7 @@ use crate::proposer::PROPOSAL_TIMEOUT;
 use crate::raft::log::RaftLog;
 use crate::raft::{LogId, Vote, entry};
 use crate::recorder::Recorder;
-use crate::rpc::{Handler, NodeStatus, PROBE_TIMEOUT, Request, Response};
+use crate::rpc::{Handler, LastCorrection, NodeStatus, PROBE_TIMEOUT, Request, Response};
 use crate::shards;
 use crate::snapshot::IncomingSnapshot;
 use crate::volumes::serve::ServedFiles;
@@ -100,9 +100,10 @@ impl RpcHandler {
         }
 
         let response = match request {
-            Request::Read { volume, file, offset, length } => {
-                let bytes =
-                    block_in_place(|| self.served_files.read(store, volume, file, offset, length))?;
+            Request::Read { volume, file, offset, length, size } => {
+                let bytes = block_in_place(|| {
+                    self.served_files.read(store, volume, file, size, offset, length)
+                })?;
                 return Ok((Response::Bytes, bytes));
             }
             Request::Gossip { name, known } => {
@@ -119,8 +120,8 @@ impl RpcHandler {
             Request::Status => Response::Status(block_in_place(|| self.status())),
             Request::Heartbeat => self.heartbeat(),
             Request::Flush => self.flush().await?,
-            Request::ListVolume { volume, applied_index } => {
-                self.list_volume(volume, applied_index).await?
+            Request::ListVolume { volume, applied_index, exactly } => {
+                self.list_volume(volume, applied_index, exactly).await?
             }
             Request::Has { volumes } => {
                 let volumes = block_in_place(|| recorder.confirm_volumes(store, &volumes));
@@ -135,12 +136,14 @@ impl RpcHandler {
                 Response::Bytes
             }
             Request::Checksum { round, step } => {
-                let response = block_in_place(|| recorder.checksums.respond(store, round, step))?;
+                let response = block_in_place(|| {
+                    recorder.checksums.respond(store, &recorder.volumes, round, step)
+                })?;
                 Response::Checksum(response)
             }
             Request::CheckCorrection(request) => {
                 recorder.catch_up_briefly().await;
-                Response::Checked(self.correction_checks.poll(store, *request).await)
+                Response::Checked(self.correction_checks.poll(recorder, store, *request).await)
             }
             Request::Group { group, request } => {
                 Response::Group(shards::respond(recorder, group, *request, body).await?.into())
@@ -192,7 +195,7 @@ impl RpcHandler {
 
     async fn propose(&self, command: Bytes) -> Result<Response, RequestError> {
         // After this timeout the proposer has given up.
-        match timeout(PROPOSAL_TIMEOUT, self.recorder.batcher.submit(command)).await {
+        match timeout(PROPOSAL_TIMEOUT, self.recorder.submit_as_leader(command)).await {
             Ok(Some(applied)) => Ok(Response::Applied(applied)),
             Ok(None) | Err(_) => Err(RequestError::NotLeader),
         }
@@ -216,11 +219,19 @@ impl RpcHandler {
         &self,
         volume: u64,
         required_index: u64,
+        exactly: Option<LastCorrection>,
     ) -> Result<Response, RequestError> {
         let applied = self.recorder.wait_applied(required_index, PROBE_TIMEOUT).await;
         let applied_index = applied.ok_or(RequestError::NotApplied)?;
         let items = block_in_place(|| self.served_files.list(&self.store, volume))?;
-        Ok(Response::VolumeFiles { items, applied_index })
+        // IMPORTANT: corrections are looked at after the files, which may have had one meanwhile.
+        let last_correction = Some(self.recorder.volumes.last_correction.load(Ordering::Acquire));
+        if let Some(wanted) = exactly.filter(|_| items.is_some())
+            && block_in_place(|| LastCorrection::of(self.store.dir()))? != wanted
+        {
+            return Err(RequestError::OtherCorrection);
+        }
+        Ok(Response::VolumeFiles { items, applied_index, last_correction })
     }
 
     fn status(&self) -> NodeStatus {
@@ -248,6 +259,8 @@ impl RpcHandler {
             records: Some(recorder.shard_state.records),
             time: Some(store.steady_now()),
             corrects: true,
+            rewrites_needed_after: Some(recorder.rewrites_needed_after()),
+            restorable_volumes: recorder.restorable_volumes(),
         }
     }
 }

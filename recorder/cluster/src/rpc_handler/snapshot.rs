@@ -138,7 +138,8 @@ impl RpcHandler {
             return Ok(StagingOutcome::Declined { own_vote });
         }
 
-        block_in_place(|| incoming.end(state, purpose))?;
+        let has_unapplied_entry = self.recorder.unapplied.check_after(0).is_err();
+        block_in_place(|| incoming.end(state, purpose, has_unapplied_entry))?;
         self.recorder.is_replaced.store(true, Ordering::Release);
         let raft = raft.clone();
         tokio::spawn(async move { raft.shutdown().await });

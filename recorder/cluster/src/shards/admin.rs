@@ -157,7 +157,7 @@ impl Recorder {
         match self.amend(base, |map| map_edits::add(map, &name, &newcomer)).await? {
             GroupResponse::Done => {
                 let newer = self.link.map().as_deref().cloned();
-                Ok(GroupResponse::Map { applied: 0, newer })
+                Ok(GroupResponse::Map { applied: 0, newer, applies_tickets: false })
             }
             refused => Ok(refused),
         }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use tidewire_store::replication::checksum::Comparison;
+use tidewire_store::replication::checksum::{Comparison, GroupComparison};
 
 use super::GroupError;
 use super::link::{GroupLink, Recipient};
@@ -15,7 +15,7 @@ use crate::rpc::{GroupRequest, GroupResponse};
 
 impl Recorder {
     /// Starts or polls the comparisons. Returns `None` while some group is still comparing.
-    pub async fn poll_comparisons(&self, request: u64) -> Option<Vec<Comparison>> {
+    pub async fn poll_comparisons(&self, request: u64) -> Option<Vec<GroupComparison>> {
         let Ok(Some(Route { map, .. })) = self.route() else {
             // Without a usable shard map, only this group is compared.
             let response = self.ask_leader(GroupRequest::Compare { request }).await;
@@ -33,12 +33,15 @@ impl Recorder {
 }
 
 /// Returns `None` while the group is comparing. A failure becomes a comparison with that problem.
-fn comparison(group: String, response: Result<GroupResponse, GroupError>) -> Option<Comparison> {
+fn comparison(
+    group: String,
+    response: Result<GroupResponse, GroupError>,
+) -> Option<GroupComparison> {
     let problem = match response {
         Ok(GroupResponse::Pending) => return None,
         Ok(GroupResponse::Compared(comparison)) => return Some(comparison),
         Ok(other) => other.into_error(),
         Err(error) => error.to_string(),
     };
-    Some(Comparison { group, problems: vec![problem], ..Comparison::default() })
+    Some(Comparison { group, problems: vec![problem], ..Comparison::default() }.into())
 }

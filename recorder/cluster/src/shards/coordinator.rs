@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidewire_store::replication::shards::{GroupId, Move, ShardMap, Sharding};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::GroupError;
@@ -124,6 +125,7 @@ impl Recorder {
             // The move has failed, or an earlier leader began it, so it is aborted.
             return self.commit_map(ShardMap { moving: None, ..map.clone() }).await.map(drop);
         }
+        self.finish_own_statements(map).await?;
         if progress.synced_version != map.version {
             // IMPORTANT: a group purges by the last move that it has seen, so it must see the end
             // of each.
@@ -236,7 +238,20 @@ impl Recorder {
         Ok(synced?)
     }
 
-    async fn copy_all(&self, map: &ShardMap) -> Result<(), GroupError> {
+    /// Passes on the statements that have reached only some groups.
+    async fn finish_own_statements(self: &Arc<Self>, map: &ShardMap) -> Result<(), GroupError> {
+        let unfinished = self.corrections.lock().tickets.unfinished.clone();
+        if unfinished.is_empty() {
+            return Ok(());
+        }
+        let (recorder, map) = (self.clone(), map.clone());
+        Ok(spawn_blocking(move || recorder.finish_statements(&map, &unfinished)).await??)
+    }
+
+    async fn copy_all(self: &Arc<Self>, map: &ShardMap) -> Result<(), GroupError> {
+        // IMPORTANT: a statement may have come just before the map that froze the rows. They must
+        // not be copied without it, or get it twice.
+        self.finish_own_statements(map).await?;
         self.link.sync_all(map).await?;
 
         let mut losing_groups = BTreeSet::new();

@@ -3,7 +3,7 @@
 //! A *correction* rewrites stored rows, for example to rename a field. A replica cannot refuse an
 //! entry of the log, so all check it beforehand. This recorder polls one recorder of each group,
 //! which polls the replicas of its own. A refusal outranks a pending check, and that outranks an
-//! acceptance.
+//! acceptance. If a group fails afterwards, [`tickets`](super::tickets) bring it the correction.
 
 use std::sync::Arc;
 
@@ -31,21 +31,31 @@ impl Recorder {
             return Ok(());
         }
 
-        self.remove_everywhere(&header, &(i64::MIN..=i64::MAX), |map| {
-            self.await_acceptance(correction, Some(map))?;
-            Ok(map.ids())
+        self.under_still_map(&(i64::MIN..=i64::MAX), |map| {
+            self.finish_earlier_statements(map, &map.ids())?;
+            let verdict = self.await_acceptance(correction, Some(map))?;
+            self.require_groups(map.ids())?;
+            if verdict == CheckVerdict::AcceptedWithTicket && map.groups.len() > 1 {
+                return self.commit_with_ticket(map, &header, map.ids());
+            }
+            self.commit_without_ticket(map, &header, map.ids())
         })
     }
 
-    /// Polls until all replicas have accepted the correction, or one refuses. The loop needs no
+    /// Polls until all replicas have accepted the correction, and returns how. The loop needs no
     /// pause, since each poll waits a moment for its verdict.
     fn await_acceptance(
         self: &Arc<Self>,
         correction: &Correction,
         map: Option<&ShardMap>,
-    ) -> Result<(), StoreError> {
+    ) -> Result<CheckVerdict, StoreError> {
         let owners = map.map(|map| map.owners.clone());
-        let request = CheckRequest { id: rand::random(), correction: correction.clone(), owners };
+        let request = CheckRequest {
+            id: rand::random(),
+            correction: correction.clone(),
+            owners,
+            offers_ticket: true,
+        };
         loop {
             let request = request.clone();
             let groups = map.map(ShardMap::ids);
@@ -56,7 +66,9 @@ impl Recorder {
                 }
             });
             match verdict.ok_or(StoreError::Closed)? {
-                CheckVerdict::Accepted => return Ok(()),
+                accepted @ (CheckVerdict::AcceptedWithTicket | CheckVerdict::Accepted) => {
+                    return Ok(accepted);
+                }
                 CheckVerdict::Pending => {}
                 CheckVerdict::Refused { what, remedy } => {
                     return Err(StoreError::Uncorrectable { what, remedy });
@@ -65,16 +77,31 @@ impl Recorder {
         }
     }
 
+    /// An earlier release would skip the entry without a word. So a replica may be down only if its
+    /// release is known to apply corrections.
+    fn verdict_in_absence(
+        &self,
+        node: u64,
+        peer: &Peer,
+        request: &CheckRequest,
+    ) -> Option<CheckVerdict> {
+        if node == self.node_id {
+            return None;
+        }
+        if self.corrections.lock().able_members.contains(&node) {
+            return Some(request.acceptance());
+        }
+        // Version 0.2 applies corrections, but does not announce that in the log.
+        peer.was_able_to_correct().then_some(CheckVerdict::Accepted)
+    }
+
     /// The verdict of this recorder's group.
     pub(super) async fn poll_replicas(&self, request: CheckRequest) -> CheckVerdict {
         let mut polls = JoinSet::new();
         for (id, node) in self.membership().nodes() {
-            let placement = self.volumes.placement.read();
-            let mut volumes = placement.volumes.values();
-            // Only a replica that lacks a volume finds out that it cannot judge the rows in it.
-            let lacks_volume = volumes.any(|placed| !placed.lost && !placed.replicas.contains(id));
-            let is_needed = lacks_volume || *id == self.node_id;
-            polls.spawn(poll_replica(self.peer(&node.addr), request.clone(), is_needed));
+            let peer = self.peer(&node.addr);
+            let if_down = self.verdict_in_absence(*id, &peer, &request);
+            polls.spawn(poll_replica(peer, request.clone(), if_down));
         }
 
         let mut verdicts = Vec::new();
@@ -109,15 +136,16 @@ async fn poll_group(link: Arc<GroupLink>, group: GroupId, request: CheckRequest)
     CheckVerdict::refused(what, "all groups must be running, and upgraded to this release")
 }
 
-/// Returns the verdict of one replica. `is_needed` says that the others cannot judge in its place.
-///
-/// An earlier release would skip the entry without a word. So a replica may be down only if it was
-/// last seen with a release that applies corrections.
-async fn poll_replica(peer: Arc<Peer>, request: CheckRequest, is_needed: bool) -> CheckVerdict {
+/// Returns the verdict of one replica. It is `if_down` if that does not respond and need not.
+async fn poll_replica(
+    peer: Arc<Peer>,
+    request: CheckRequest,
+    if_down: Option<CheckVerdict>,
+) -> CheckVerdict {
     let address = &peer.address;
     let Some(status) = peer.status().await else {
-        if peer.was_able_to_correct() && !is_needed {
-            return CheckVerdict::Accepted;
+        if let Some(verdict) = if_down {
+            return verdict;
         }
         return CheckVerdict::refused(
             format!("{address} does not respond, and may be unable to apply the statement"),

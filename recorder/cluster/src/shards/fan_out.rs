@@ -2,7 +2,8 @@
 //!
 //! No transaction spans the groups. What creates something goes to the *coordinator* first, the
 //! group from which the others copy the databases that they lack. What removes something has to
-//! reach every group concerned, and fails if one is down.
+//! reach every group concerned, and is refused if one is down. If one fails in the middle,
+//! [`tickets`](super::tickets) bring it the removal.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -128,42 +129,70 @@ impl Recorder {
         Ok(())
     }
 
-    /// Commits a removal in several groups under one version of the map, in which none of its rows
-    /// are moving. Otherwise a copy could survive it.
-    pub(super) fn remove_everywhere(
+    /// Commits a removal in several groups.
+    fn remove_everywhere(
         self: &Arc<Self>,
         header: &CommandHeader,
         times: &RangeInclusive<i64>,
         choose_groups: impl Fn(&ShardMap) -> Result<Vec<GroupId>, StoreError>,
+    ) -> Result<(), StoreError> {
+        self.under_still_map(times, |map| {
+            let groups = choose_groups(map)?;
+            self.finish_earlier_statements(map, &groups)?;
+            self.require_groups(groups.clone())?;
+            if self.takes_ticket(map, &groups) {
+                return self.commit_with_ticket(map, header, groups);
+            }
+            self.commit_without_ticket(map, header, groups)
+        })
+    }
+
+    /// Calls `commit` with a map in which no rows of some times are moving, since a copy would
+    /// escape it. It starts again while that returns `false`, because a group has another map.
+    pub(super) fn under_still_map(
+        self: &Arc<Self>,
+        times: &RangeInclusive<i64>,
+        commit: impl Fn(&ShardMap) -> Result<bool, StoreError>,
     ) -> Result<(), StoreError> {
         let is_moving = |map: &ShardMap| {
             let Some(moving) = &map.moving else { return false };
             moving.times.start() <= times.end() && times.start() <= moving.times.end()
         };
         for _ in 0..MAX_ATTEMPTS {
-            let map = self.await_map(write_deadline(), is_moving)?.map;
-            let groups = choose_groups(&map)?;
-            // Nothing is removed while a group is known to be down.
-            let to_sync = groups.clone();
-            let synced =
-                self.block_on(|recorder| async move { recorder.link.sync_groups(to_sync).await });
-            synced.ok_or(StoreError::Closed)??;
-
-            // The coordinator is first, or the others would copy a dropped database from it again.
-            let (coordinator, others): (Vec<_>, _) =
-                groups.into_iter().partition(|group| *group == map.coordinator());
-            if self.commit_under(&map, header, coordinator)?
-                && self.commit_under(&map, header, others)?
-            {
+            if commit(&self.await_map(write_deadline(), is_moving)?.map)? {
                 return Ok(());
             }
         }
         Err(StoreError::Alone { what: "the shard map keeps changing".into() })
     }
 
+    /// Returns `false` if one of the groups has another map.
+    pub(super) fn commit_without_ticket(
+        self: &Arc<Self>,
+        map: &ShardMap,
+        header: &CommandHeader,
+        groups: Vec<GroupId>,
+    ) -> Result<bool, StoreError> {
+        // The coordinator is first, or the others would copy a dropped database from it again.
+        let (coordinator, others): (Vec<_>, _) =
+            groups.into_iter().partition(|group| *group == map.coordinator());
+        if !self.commit_under(map, header, coordinator)? {
+            return Ok(false);
+        }
+        let note = "other groups may have applied the statement: repeat it";
+        self.commit_under(map, header, others).map_err(|error| with_note(error, note))
+    }
+
+    /// Fails if one of the groups is down, so that nothing is changed in the others.
+    pub(super) fn require_groups(self: &Arc<Self>, groups: Vec<GroupId>) -> Result<(), StoreError> {
+        let synced =
+            self.block_on(|recorder| async move { recorder.link.sync_groups(groups).await });
+        synced.ok_or(StoreError::Closed)?
+    }
+
     /// Commits a command in several groups at the same time. Returns `false` if one of them has
     /// skipped it, because it has another map.
-    fn commit_under(
+    pub(super) fn commit_under(
         self: &Arc<Self>,
         map: &ShardMap,
         header: &CommandHeader,
@@ -174,6 +203,17 @@ impl Recorder {
         let commands = groups.into_iter().map(|group| (fenced(group), Vec::new())).collect();
         let outcomes: Vec<_> = self.propose_all(commands).into_iter().collect::<Result<_, _>>()?;
         Ok(outcomes.iter().all(|applied| !applied.stale))
+    }
+}
+
+/// Tells the user what has become of a statement that has not reached all groups.
+pub(super) fn with_note(error: StoreError, note: &str) -> StoreError {
+    match error {
+        StoreError::GroupUnavailable { group, what } => {
+            StoreError::GroupUnavailable { group, what: format!("{what}; {note}") }
+        }
+        StoreError::Alone { what } => StoreError::Alone { what: format!("{what}; {note}") },
+        other => other,
     }
 }
 

@@ -44,7 +44,8 @@ pub async fn respond(
             let applied = share.ok_or(GroupError::NoMap)?.map;
             let newest = recorder.link.learn_map(applied.clone());
             let newer = (newest.version > version).then(|| (*newest).clone());
-            GroupResponse::Map { applied: applied.version, newer }
+            let applies_tickets = recorder.applies_tickets();
+            GroupResponse::Map { applied: applied.version, newer, applies_tickets }
         }
         GroupRequest::Status => GroupResponse::Status(recorder.group_status().await?),
         GroupRequest::Copy { version, starts } => recorder.poll_copy(version, starts).await,
@@ -62,6 +63,12 @@ pub async fn respond(
         // Only the leader responds to the requests below.
         _ if !recorder.is_leader() => return Err(GroupError::NotLeader),
         GroupRequest::Problem => GroupResponse::Problem(recorder.coordinator_problem()),
+        GroupRequest::UnfinishedStatements => {
+            // A new leader may have yet to apply the entries of its predecessor.
+            recorder.catch_up_briefly().await;
+            let unfinished = recorder.corrections.lock().tickets.unfinished.clone();
+            GroupResponse::UnfinishedStatements(unfinished)
+        }
         GroupRequest::Extents => {
             let store = recorder.open_store()?;
             block_in_place(|| store.extents()).map_or_else(refused, GroupResponse::Extents)

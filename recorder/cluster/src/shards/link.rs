@@ -63,6 +63,8 @@ struct FailedAttempts {
     reasons: Vec<String>,
     /// Some recorder is running, and has declined the request.
     has_response: bool,
+    /// Some recorder runs a release without this request, which no election changes.
+    is_unknown: bool,
 }
 
 impl FailedAttempts {
@@ -266,7 +268,7 @@ impl GroupLink {
             let is_late = Instant::now() > deadline;
             let may_be_electing =
                 target == Recipient::Leader && failures.has_response && !state.is_down;
-            if is_late || !may_be_electing {
+            if is_late || !may_be_electing || failures.is_unknown {
                 self.groups.lock().entry(group).or_default().is_down |= is_late;
                 return Err(self.unavailable(group, failures.describe(target)));
             }
@@ -284,9 +286,10 @@ impl GroupLink {
         let mut failures = FailedAttempts::default();
         for address in addresses {
             let reason = match self.call(&address, request(), body.clone()).await {
-                Ok(Response::Failed { what }) => {
+                Ok(failed @ Response::Failed { .. }) => {
                     failures.has_response = true;
-                    what
+                    failures.is_unknown |= failed.is_unknown_request();
+                    failed.into_error().to_string()
                 }
                 Ok(response) => return Ok((address, response)),
                 // The kind alone reads better than the system's text with its error number.
@@ -347,7 +350,7 @@ impl GroupLink {
     pub async fn sync(&self, group: GroupId) -> Result<(), StoreError> {
         let Some(known) = self.map() else { return Ok(()) };
         match self.ask(group, Recipient::Any, GroupRequest::Map { version: known.version }).await? {
-            GroupResponse::Map { applied, newer } => {
+            GroupResponse::Map { applied, newer, .. } => {
                 let newest = match newer {
                     Some(map) => self.learn_map(map.into()),
                     None => known,

@@ -31,6 +31,7 @@ mod router;
 mod slots;
 mod stand_in;
 mod standby;
+pub mod tickets;
 
 use std::sync::Arc;
 
@@ -65,6 +66,8 @@ pub struct ShardState {
     write_rate: report::WriteRate,
     /// Why the coordinator does not change the map as it should.
     coordinator_problem: Mutex<Option<String>>,
+    /// The last Raft term in which this recorder, as the leader, has asked for missed statements.
+    caught_up_term: tokio::sync::Mutex<Option<u64>>,
 }
 
 impl ShardState {

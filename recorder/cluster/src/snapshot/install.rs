@@ -7,14 +7,13 @@ use std::path::Path;
 use std::{fs, io};
 
 use tidewire_log::files::sync_dir;
-use tidewire_store::StoreError;
-use tidewire_store::correction::last_position;
 use tidewire_store::replication::while_closed;
-use tidewire_store::volumes::{TierAccess, has_more};
+use tidewire_store::volumes::{TierAccess, Volumes};
 
+use super::set_aside::{Inventory, SetAside};
 use super::{
     COPY_DIR_PREFIX, INCOMING_DIR, Purpose, READY_FILE, RECORDING_DIR, REPLACED_DIR,
-    REPLICATED_PARTS, Ready,
+    REPLICATED_PARTS, Ready, VOLUMES_FILE,
 };
 use crate::ClusterError;
 use crate::raft::Vote;
@@ -28,7 +27,7 @@ pub fn prepare(recording: &Path, tier_access: TierAccess) -> Result<(), ClusterE
         return Ok(());
     }
     while_closed(recording, || {
-        remove_outgoing_copies(&cluster_dir).map_err(ClusterError::io(&cluster_dir))?;
+        remove_scratch_folders(&cluster_dir).map_err(ClusterError::io(&cluster_dir))?;
 
         let incoming = cluster_dir.join(INCOMING_DIR);
         if incoming.join(READY_FILE).exists() {
@@ -42,8 +41,8 @@ pub fn prepare(recording: &Path, tier_access: TierAccess) -> Result<(), ClusterE
     })?
 }
 
-/// Removes the snapshots that were being sent when the recorder ended.
-fn remove_outgoing_copies(cluster_dir: &Path) -> io::Result<()> {
+/// Removes those that were in use when the recorder ended.
+fn remove_scratch_folders(cluster_dir: &Path) -> io::Result<()> {
     let Ok(entries) = fs::read_dir(cluster_dir) else { return Ok(()) };
     for entry in entries.flatten() {
         if entry.file_name().to_string_lossy().starts_with(COPY_DIR_PREFIX) {
@@ -61,46 +60,41 @@ fn install(
 ) -> Result<(), ClusterError> {
     let Some(ready) = files::read::<Ready>(&incoming.join(READY_FILE))? else { return Ok(()) };
     let staged = incoming.join(RECORDING_DIR);
-    if let Some(tier) = tier_access.find(recording)
-        && outdates_tier(recording, &staged, &ready)
-    {
-        tier.mark_outdated().map_err(io::Error::other).map_err(ClusterError::io(recording))?;
+    let replaced_dir = incoming.join(REPLACED_DIR);
+    let tier = tier_access.find(recording);
+    let io_error = || ClusterError::io(recording);
+
+    // The journal is replaced first, so the recording still has its own metadata.
+    if staged.join("journal").exists() && !Inventory::exists_in(&replaced_dir) {
+        let inventory = Inventory::take(recording, tier.as_deref(), &staged, &ready)?;
+        if !inventory.is_empty() {
+            fs::create_dir_all(&replaced_dir).map_err(io_error())?;
+            inventory.write(&replaced_dir).map_err(io_error())?;
+        }
+        stage_empty_volumes(recording, &staged).map_err(io_error())?;
+        sync_dir(incoming).map_err(io_error())?;
+    }
+    // IMPORTANT: the tier is no part of a snapshot, so its copies are set aside where they are.
+    if let Some(tier) = tier {
+        tier.mark_outdated().map_err(io::Error::other).map_err(io_error())?;
     }
 
-    // The old files are kept if they have a volume that the snapshot lacks. After a crash in
-    // between, their folder already exists if it is needed.
-    let replaced_dir = cluster_dir.join(REPLACED_DIR);
-    let has_more_volumes = match has_more(recording, &staged) {
-        Err(StoreError::Damaged { .. }) if ready.purpose == Purpose::Heal => false,
-        result => result?,
-    };
-    if !replaced_dir.exists() && has_more_volumes {
-        fs::create_dir(&replaced_dir).map_err(ClusterError::io(&replaced_dir))?;
+    replace_parts(recording, &staged, &replaced_dir).map_err(io_error())?;
+    if replaced_dir.exists() {
+        SetAside::add(cluster_dir, &replaced_dir).map_err(io_error())?;
     }
-
-    replace_parts(recording, &staged, &replaced_dir).map_err(ClusterError::io(recording))?;
-    replace_raft_state(cluster_dir, &ready).map_err(ClusterError::io(recording))?;
-    remove_staging_folder(incoming).map_err(ClusterError::io(recording))
+    replace_raft_state(cluster_dir, &ready).map_err(io_error())?;
+    remove_staging_folder(incoming).map_err(io_error())
 }
 
-/// Whether the volumes in this recorder's tier, its object storage, may not match the snapshot.
-fn outdates_tier(recording: &Path, staged: &Path, ready: &Ready) -> bool {
-    let state_file = recording.join(CLUSTER_DIR).join(AppliedState::FILE);
-    let applied =
-        files::read_if_intact::<AppliedState>(&state_file).map(|state| state.applied_index());
-
-    // The tier is no part of a snapshot, and lacks the deletions in the entries that are skipped.
-    let misses_deletion =
-        ready.purpose == Purpose::CatchUp && applied < Some(ready.saved.rollups_changed);
-    // The entries between the snapshot's and its newest volume are skipped too, and are not known
-    // yet.
-    let may_miss_deletion =
-        applied.max(Some(ready.saved.applied_index())) < ready.saved.contained_volume;
-    // No correction is applied again, so the objects fit only files that have had the same ones.
-    let own_correction = last_position(recording).ok().flatten();
-    let staged_correction = last_position(staged).ok().flatten();
-
-    misses_deletion || may_miss_deletion || own_correction != staged_correction
+/// A snapshot for healing may be older than this recorder's first volume, whose bounds do not fit
+/// the new files.
+fn stage_empty_volumes(recording: &Path, staged: &Path) -> io::Result<()> {
+    let staged_file = staged.join(VOLUMES_FILE);
+    if staged_file.exists() || !recording.join(VOLUMES_FILE).exists() {
+        return Ok(());
+    }
+    files::write(&staged_file, &Volumes::default())
 }
 
 /// Moves the staged files into the recording. The old ones go to `replaced_dir`, if that exists.
@@ -113,7 +107,7 @@ fn replace_parts(recording: &Path, staged: &Path, replaced_dir: &Path) -> io::Re
 
         let old = recording.join(part);
         let aside = replaced_dir.join(part);
-        if replaced_dir.exists() && old.exists() && !aside.exists() && part != "journal" {
+        if replaced_dir.exists() && old.exists() && !aside.exists() {
             fs::rename(&old, aside)?;
         }
         if old.is_dir() {

@@ -54,7 +54,10 @@ impl IncomingSnapshot {
         if dir.exists() {
             fs::remove_dir_all(&dir)?;
         }
-        fs::create_dir_all(dir.join(RECORDING_DIR).join("journal"))?;
+        // They replace this recorder's own, also if the sender has no file in them.
+        for folder in ["journal", "parts"] {
+            fs::create_dir_all(dir.join(RECORDING_DIR).join(folder))?;
+        }
         Ok(Self {
             sender_vote: vote,
             number,
@@ -104,7 +107,12 @@ impl IncomingSnapshot {
     }
 
     /// Marks the snapshot as complete. It is installed when the recorder next opens its recording.
-    pub fn end(mut self, saved: AppliedState, purpose: Purpose) -> io::Result<()> {
+    pub fn end(
+        mut self,
+        saved: AppliedState,
+        purpose: Purpose,
+        has_unapplied_entry: bool,
+    ) -> io::Result<()> {
         self.close_file()?;
         let recording = self.dir.join(RECORDING_DIR);
 
@@ -125,7 +133,7 @@ impl IncomingSnapshot {
 
         files::write(
             &self.dir.join(READY_FILE),
-            &Ready { vote: self.sender_vote, saved, purpose },
+            &Ready { vote: self.sender_vote, saved, purpose, has_unapplied_entry },
         )?;
         sync_dir(self.dir.parent().unwrap_or(Path::new(".")))?;
         self.is_complete = true;

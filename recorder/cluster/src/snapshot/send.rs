@@ -14,7 +14,7 @@ use tidewire_store::Store;
 use tidewire_store::activity::Work;
 use tokio::task::{block_in_place, spawn_blocking};
 
-use super::{COPY_DIR_PREFIX, Purpose, ROLLUPS_FILE, damage};
+use super::{Purpose, ROLLUPS_FILE, ScratchFolder, damage};
 use crate::ClusterError;
 use crate::identity::random_id;
 use crate::raft::applied::AppliedState;
@@ -25,15 +25,6 @@ use crate::rpc::{Peer, Request, Response};
 
 /// One request carries at most this much of a file.
 const CHUNK_BYTES: usize = 1 << 20;
-
-/// Removes a folder when dropped.
-struct RemoveOnDrop(PathBuf);
-
-impl Drop for RemoveOnDrop {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
 
 /// Sends a snapshot. Returns the higher of both recorders' votes.
 pub async fn send(
@@ -88,7 +79,7 @@ impl SnapshotSender<'_> {
         }
 
         let copy = self.copy_recording().await?;
-        let copy_dir = &copy.0;
+        let copy_dir = copy.path();
         if let Some(rollups) = rollups {
             fs::write(copy_dir.join(ROLLUPS_FILE), rollups)?;
         }
@@ -118,10 +109,9 @@ impl SnapshotSender<'_> {
 
     /// Links the recording's files into a new folder. It then scrubs them, so that no damage
     /// spreads.
-    async fn copy_recording(&self) -> io::Result<RemoveOnDrop> {
-        let name = format!("{COPY_DIR_PREFIX}{:016x}", rand::random::<u64>());
-        let dir = self.store.dir().join(CLUSTER_DIR).join(name);
-        let copy = RemoveOnDrop(dir.clone());
+    async fn copy_recording(&self) -> io::Result<ScratchFolder> {
+        let copy = ScratchFolder::new(&self.store.dir().join(CLUSTER_DIR));
+        let dir = copy.path().to_owned();
 
         let store = self.store.clone();
         let copy_and_scrub = move || {

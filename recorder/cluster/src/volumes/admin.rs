@@ -6,14 +6,18 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tidewire_store::replication::{
     Member, MembershipError, Placement, PlacementChange, VolumePlacement,
 };
 use tidewire_store::volumes::{Content, VolumeState};
+use tokio::time::{sleep, timeout};
 
 use super::PlacementCommand;
-use crate::recorder::Recorder;
+use crate::recorder::{APPLY_TIMEOUT, Recorder};
+
+const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Recorder {
     /// Lists the settings, and each volume that is not lost with its content and its replicas.
@@ -85,7 +89,7 @@ impl Recorder {
         Ok(())
     }
 
-    /// Fails unless all members respond, and none of them serves the volume.
+    /// Fails unless all members respond, and none of them has a copy of the volume that can be used.
     fn require_lost(
         self: &Arc<Self>,
         volume: u64,
@@ -102,14 +106,41 @@ impl Recorder {
             ));
         }
 
+        // IMPORTANT: this comes first, or a copy that is restored in between would be overlooked.
+        if let Some(busy) = members.iter().find(|member| self.may_restore(member, volume)) {
+            return impossible(format!(
+                "{} is catching up, and may have volume {volume} afterwards: wait for that",
+                busy.address
+            ));
+        }
+
         let is_here =
             |state: &VolumeState| state.volume.id == volume && state.volume.away.is_none();
-        if self.local_volumes().iter().any(is_here) || self.remote_files(volume).is_ok() {
+        // A cached failure may be outdated.
+        let is_served =
+            || self.remote_files(volume).is_ok() || self.list_from_peers(volume).is_ok();
+        if self.local_volumes().iter().any(is_here) || is_served() {
             return impossible(format!(
                 "volume {volume} is available: there is nothing to give up"
             ));
         }
         Ok(())
+    }
+
+    /// Whether a member lags behind this recorder, or has a copy that is yet to be brought up to date.
+    fn may_restore(self: &Arc<Self>, member: &Member, volume: u64) -> bool {
+        let own_index = *self.applied_index.borrow();
+        let peer = self.peer(&member.address);
+        let caught_up = async move {
+            loop {
+                match peer.status().await {
+                    Some(status) if status.applied >= own_index => return status,
+                    _ => sleep(STATUS_POLL_INTERVAL).await,
+                }
+            }
+        };
+        let status = self.block_on(|_| async { timeout(APPLY_TIMEOUT, caught_up).await.ok() });
+        status.flatten().is_none_or(|status| status.restorable_volumes.contains(&volume))
     }
 
     /// Returns the command that moves one replica of a volume between two addresses.

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tidewire_store::volumes::{Item, ReadAt, RemoteFile, RemoteFiles};
 
 use super::serve::is_from_tier;
-use crate::recorder::Recorder;
+use crate::recorder::{APPLY_TIMEOUT, Recorder};
 use crate::rpc::{Request, Response};
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -52,7 +52,7 @@ pub struct RemoteCache {
     /// When a peer last failed.
     suspects: Mutex<HashMap<String, Instant>>,
     /// The highest applied index that any serving peer has reported.
-    pub(super) highest_served_index: AtomicU64,
+    highest_served_index: AtomicU64,
     /// Counts the reads of listed files that have failed. Each invalidates all listings.
     pub failed_reads: AtomicU64,
 }
@@ -75,6 +75,8 @@ pub enum VolumeUnavailable {
     /// Each failure names a peer that may have it.
     #[error("{}; start it, or retry", failures.join(", "))]
     PeersFailed { failures: Vec<String> },
+    #[error("this recorder has yet to apply a correction that the volume has had; retry")]
+    Lagging,
     /// It is in this recorder's tier, which has given this reason.
     #[error("{0}")]
     Tier(String),
@@ -148,14 +150,15 @@ impl Recorder {
             return Err(error);
         }
 
-        // IMPORTANT: the peer must have applied what this recorder has, and what other peers have
-        // served before.
-        let own_index = (*self.applied_index.borrow()).max(last_rewrite);
-        let required_index = own_index.max(cache.highest_served_index.load(Ordering::Acquire));
-        match self.list_from_peers(volume, required_index) {
+        match self.list_from_peers(volume) {
             Ok(files) => {
                 *listing = Some(Listing { files: files.clone(), last_rewrite, failed_reads });
                 Ok(files)
+            }
+            Err(VolumeUnavailable::Lagging) => {
+                // A query is then repeated, on a snapshot that has the correction too.
+                cache.failed_reads.fetch_add(1, Ordering::AcqRel);
+                Err(VolumeUnavailable::Lagging)
             }
             Err(error) => {
                 cache.unavailable.lock().insert(volume, (Instant::now(), error.clone()));
@@ -164,19 +167,31 @@ impl Recorder {
         }
     }
 
-    /// Asks the peers in turn, until one that has applied `required_index` lists the volume.
-    fn list_from_peers(
+    /// Asks the peers in turn for a copy that fits this recorder's own rows: it has had every
+    /// rewrite that they have had, and no later correction. Every copy of a peer comes through here.
+    pub(super) fn list_from_peers(
         self: &Arc<Self>,
         volume: u64,
-        required_index: u64,
     ) -> Result<RemoteFiles, VolumeUnavailable> {
         let cache = &self.remote_cache;
+        let own_index = *self.applied_index.borrow();
+        let last_rewrite = self.volumes.last_rewrite.load(Ordering::Acquire);
+        // Reads do not go back in time, so the peer also needs what other peers have served before.
+        let highest_served = cache.highest_served_index.load(Ordering::Acquire);
+        let required_index = own_index.max(last_rewrite).max(highest_served);
+
         let mut failures = Vec::new();
         for address in self.candidates(volume) {
-            let request = Request::ListVolume { volume, applied_index: required_index };
+            let request =
+                Request::ListVolume { volume, applied_index: required_index, exactly: None };
             match self.call_blocking(&address, request).map(|(response, _)| response) {
-                Ok(Response::VolumeFiles { items: Some(items), applied_index }) => {
+                Ok(Response::VolumeFiles {
+                    items: Some(items),
+                    applied_index,
+                    last_correction,
+                }) => {
                     cache.highest_served_index.fetch_max(applied_index, Ordering::AcqRel);
+                    self.refuse_later_correction(own_index, applied_index, last_correction)?;
                     let files =
                         items.into_iter().map(|item| self.peer_file(&address, volume, item));
                     return Ok(Arc::new(files.collect()));
@@ -194,6 +209,25 @@ impl Recorder {
         } else {
             Err(VolumeUnavailable::PeersFailed { failures })
         }
+    }
+
+    /// Fails if a peer's copy has had a correction after the entry `own_index`. It first waits a
+    /// moment for this recorder to apply that, so that a retry can succeed.
+    fn refuse_later_correction(
+        self: &Arc<Self>,
+        own_index: u64,
+        peer_index: u64,
+        last_correction: Option<u64>,
+    ) -> Result<(), VolumeUnavailable> {
+        let needed = last_correction.unwrap_or(peer_index);
+        if needed <= own_index {
+            return Ok(());
+        }
+        let applied = self
+            .block_on(|recorder| async move { recorder.wait_applied(needed, APPLY_TIMEOUT).await });
+        // An earlier release does not tell its last correction. Usually it has only had later writes.
+        let fits = last_correction.is_none() && applied.flatten().is_some();
+        if fits { Ok(()) } else { Err(VolumeUnavailable::Lagging) }
     }
 
     fn peer_file(self: &Arc<Self>, address: &str, volume: u64, item: Item) -> RemoteFile {
@@ -273,8 +307,9 @@ impl PeerFile {
     }
 
     fn fetch(&self, recorder: &Arc<Recorder>, offset: u64, length: u64) -> io::Result<Bytes> {
-        let Self { address, volume, number, .. } = self;
-        let request = Request::Read { volume: *volume, file: *number, offset, length };
+        let Self { address, volume, number, bytes, .. } = self;
+        let request =
+            Request::Read { volume: *volume, file: *number, offset, length, size: Some(*bytes) };
         let what = match recorder.call_blocking(address, request) {
             Ok((Response::Bytes, bytes)) if bytes.len() as u64 == length => return Ok(bytes),
             other => Response::error_text(other.map(|(response, _)| response)),

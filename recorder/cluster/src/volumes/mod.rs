@@ -6,10 +6,15 @@
 //! assigned, and offloads the rest once all replicas have them (`reconcile`). A query for an
 //! offloaded volume reads its files (`fetch`) from a replica (`serve`). A replica may keep its copy
 //! in a `tier`.
+//!
+//! A snapshot makes a recorder skip entries. Its `own_copy` of a volume is used again only once it
+//! has had their deletions and corrections, which the `history` keeps.
 
 mod admin;
 pub mod fetch;
+pub mod history;
 pub mod leader;
+mod own_copy;
 pub mod plan;
 pub mod reconcile;
 pub mod serve;
@@ -21,7 +26,10 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
-use tidewire_store::volumes::RemoteVolumes;
+use tidewire_store::volumes::{RemoteVolumes, Volume};
+
+use crate::snapshot::SetAside;
+use history::RewriteHistory;
 
 /// The replicas of each volume. It is the same on all recorders with the same applied index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +141,11 @@ impl Placement {
         PlacementEffect::Nothing
     }
 
+    /// Whether an entry of this log has begun a volume. Otherwise that is older than the cluster.
+    pub fn has_begun(&self, volume: &Volume) -> bool {
+        self.volumes.get(&volume.id).is_some_and(|placed| placed.until == volume.until)
+    }
+
     /// Whether a recorder is a replica of a volume. All recorders keep a volume that has no
     /// assignment.
     pub fn keeps(&self, volume: u64, node: u64) -> bool {
@@ -146,8 +159,21 @@ impl Placement {
 #[derive(Debug, Default)]
 pub struct SharedPlacement {
     pub placement: RwLock<Placement>,
-    /// The last entry that changed existing rows or samples.
+    /// The last entry whose change of existing rows or samples the store has, or is applying. After
+    /// a start it may be beyond the applied index.
     pub last_rewrite: AtomicU64,
+    /// The store has had no [correction](history::Rewrite::is_correction) after this entry.
+    pub last_correction: AtomicU64,
+    /// Counts the corrections that are complete. A snapshot from before one reads no peer's copy.
+    pub generation: AtomicU64,
+    /// IMPORTANT: a rewrite is added before it is applied. This is locked before `placement`.
+    pub history: Mutex<RewriteHistory>,
+    /// The recordings that snapshots have replaced, the oldest first.
+    pub set_aside: Mutex<Vec<SetAside>>,
+    /// The volumes whose copy there has failed to be brought up to date at the last attempt.
+    pub unusable_copies: Mutex<BTreeSet<u64>>,
+    /// The volumes whose copy on this recorder differs from the majority, and is to be replaced.
+    pub outvoted: Mutex<BTreeSet<u64>>,
     /// IMPORTANT: held while a volume is offloaded, and while this recorder reports that it has
     /// one. Otherwise two recorders could rely on each other, and both offload it.
     pub offload_lock: Mutex<()>,

@@ -3,29 +3,27 @@
 //!
 //! A copy that the placement does not ask for is *spare*. It is given up only after all replicas
 //! have confirmed theirs. A copy may also be in this recorder's *tier*, its object storage. Such a
-//! copy is *outdated* if a snapshot has made the recorder skip changes of its rows.
+//! copy is *outdated* from the installation of a snapshot until it is known to have missed nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tidewire_store::volumes::{Content, Item, RemoteFile, RemoteFiles, VolumeState};
-use tidewire_store::{Store, StoreError, StoreOptions};
+use tidewire_store::activity::Work;
+use tidewire_store::volumes::{Content, RemoteFiles, VolumeState};
+use tidewire_store::{Store, StoreError};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::fetch::VolumeUnavailable;
+use super::own_copy::{OwnCopy, OwnCopyError};
 use super::serve::is_from_tier;
-use crate::raft::files::CLUSTER_DIR;
 use crate::raft::idempotency::IdempotencyKeys;
-use crate::recorder::{APPLY_TIMEOUT, Recorder};
+use crate::recorder::Recorder;
 use crate::rpc::{Request, Response};
-use crate::snapshot::REPLACED_DIR;
 
 const TICK: Duration = Duration::from_secs(1);
+const HISTORY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A fetch leaves one part in this many of the free space for new data.
 const RESERVE_FRACTION: u64 = 10;
@@ -44,8 +42,6 @@ enum ReconcileError {
          --tier, too"
     )]
     NeedsTier,
-    #[error("this recorder lags behind the one that has the volume")]
-    Lagging,
     #[error("{address} does not report its volumes")]
     SilentReplica { address: String },
     #[error("{0}")]
@@ -53,11 +49,20 @@ enum ReconcileError {
     #[error(transparent)]
     Unavailable(#[from] VolumeUnavailable),
     #[error(transparent)]
+    OwnCopy(#[from] OwnCopyError),
+    #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),
+}
+
+impl ReconcileError {
+    /// Whether a copy that is set aside is needed, and cannot be brought up to date.
+    fn is_unusable_copy(&self) -> bool {
+        matches!(self, Self::OwnCopy(error) if !matches!(error, OwnCopyError::Lagging))
+    }
 }
 
 /// Runs as long as the cluster does.
@@ -84,6 +89,28 @@ pub async fn run(recorder: Arc<Recorder>, store: Arc<Store>) {
     }
 }
 
+/// Keeps the history of rewrites short, for as long as the cluster runs.
+pub async fn run_history_upkeep(recorder: Arc<Recorder>) {
+    loop {
+        sleep(HISTORY_INTERVAL).await;
+        shorten_history(&recorder).await;
+    }
+}
+
+/// Forgets the rewrites that no member's copies can have missed.
+async fn shorten_history(recorder: &Recorder) {
+    if recorder.volumes.history.lock().is_empty() {
+        return;
+    }
+    let mut needed_after = recorder.rewrites_needed_after();
+    for peer in recorder.other_members() {
+        let reported = peer.status().await.and_then(|status| status.rewrites_needed_after);
+        let Some(reported) = reported else { return };
+        needed_after = needed_after.min(reported);
+    }
+    recorder.volumes.history.lock().forget_through(needed_after);
+}
+
 /// Does what it can, and returns the first error.
 fn reconcile(recorder: &Arc<Recorder>, store: &Store) -> Result<(), ReconcileError> {
     let states = store.volumes();
@@ -91,47 +118,102 @@ fn reconcile(recorder: &Arc<Recorder>, store: &Store) -> Result<(), ReconcileErr
         return Ok(());
     }
 
-    let mut errors = Vec::new();
     // Fetches come first: peers may be waiting for them.
-    fetch_missing(recorder, store, &states, &mut errors);
+    let mut errors = obtain_absent(recorder, store, &states);
     give_up_spare(recorder, store, &states, &mut errors);
+    errors.extend(give_up_outvoted(recorder, store, &states).err());
+    errors.extend(release_needless_copies(recorder, store).err().map(ReconcileError::Io));
     errors.into_iter().next().map_or(Ok(()), Err)
 }
 
-fn fetch_missing(
+/// Gets the volumes that this recorder lacks, and reports its own copies that cannot be used.
+fn obtain_absent(
     recorder: &Arc<Recorder>,
     store: &Store,
     states: &[VolumeState],
-    errors: &mut Vec<ReconcileError>,
-) {
-    let absent =
-        states.iter().filter(|state| state.volume.away.is_some() && !recorder.is_tiered(state));
-    let (missing, unassigned): (Vec<&VolumeState>, Vec<_>) =
-        absent.partition(|state| recorder.is_replica(state.volume.id));
-
-    for state in unassigned.iter().chain(&missing) {
-        if recorder.is_outdated(state.volume.id)
-            && let Err(error) = reinstate_last_copy(recorder, state.volume.id)
-        {
-            errors.push(error);
+) -> Vec<ReconcileError> {
+    let mut errors = Vec::new();
+    let mut unusable = BTreeSet::new();
+    for state in states.iter().filter(|state| !recorder.has_copy(state)) {
+        let Err(error) = obtain(recorder, store, state) else { continue };
+        if error.is_unusable_copy() {
+            unusable.insert(state.volume.id);
         }
+        errors.push(error);
     }
 
-    let replaced_dir = store.dir().join(CLUSTER_DIR).join(REPLACED_DIR);
-    for state in &missing {
-        // The copy in the tier may have been reinstated just now.
-        if !recorder.is_tiered(state)
-            && let Err(error) = fetch(recorder, store, state, &replaced_dir)
-        {
-            errors.push(error);
+    *recorder.volumes.unusable_copies.lock() = unusable;
+    let failure = errors.iter().find(|error| error.is_unusable_copy());
+    store.activity().note_outcome(Work::Snapshot, failure);
+    errors
+}
+
+/// Gets a volume of which this recorder is a replica, or of which it has the last copy.
+fn obtain(
+    recorder: &Arc<Recorder>,
+    store: &Store,
+    state: &VolumeState,
+) -> Result<(), ReconcileError> {
+    let id = state.volume.id;
+    let is_replica = recorder.is_replica(id);
+    let own_copy = OwnCopy::find(recorder, state.volume).filter(|_| !recorder.is_lost(id));
+    match &own_copy {
+        Some(own_copy) if own_copy.reinstate()? => return Ok(()),
+        None if !is_replica => return Ok(()),
+        _ => {}
+    }
+
+    // By this count the store notices a change of its rows during the copy, which the copy may
+    // lack.
+    let change_count = store.change_count();
+    let unavailable = match recorder.list_from_peers(id) {
+        Ok(_) if !is_replica => return Ok(()),
+        Ok(files) => {
+            check_space(store, state)?;
+            check_space_for_tiered(store, &files)?;
+            store.restore_volume(id, &files, change_count)?;
+            return Ok(());
+        }
+        Err(unavailable) => unavailable,
+    };
+
+    let is_wanted = |own_copy: &OwnCopy<'_>| match unavailable {
+        VolumeUnavailable::NoPeerHasIt { .. } => true,
+        VolumeUnavailable::PeersFailed { .. } => is_replica && !own_copy.is_suspect(),
+        VolumeUnavailable::Lagging | VolumeUnavailable::Tier(_) => false,
+    };
+    let Some(own_copy) = own_copy.filter(is_wanted) else { return Err(unavailable.into()) };
+    check_space(store, state)?;
+    Ok(own_copy.restore(store)?)
+}
+
+/// Gives up the copies that are set aside, of volumes that this recorder has again or that are
+/// lost.
+fn release_needless_copies(recorder: &Recorder, store: &Store) -> std::io::Result<()> {
+    if recorder.volumes.set_aside.lock().is_empty() {
+        return Ok(());
+    }
+    let present = store.volumes().into_iter().filter(|state| recorder.has_copy(state));
+    let present: BTreeSet<u64> = present.map(|state| state.volume.id).collect();
+    recorder.release_own_copies(|id| present.contains(&id) || recorder.is_lost(id))
+}
+
+/// Removes the copies that differ from the majority. The next round fetches them again.
+fn give_up_outvoted(
+    recorder: &Recorder,
+    store: &Store,
+    states: &[VolumeState],
+) -> Result<(), ReconcileError> {
+    for state in states.iter().filter(|state| state.volume.id <= recorder.snapshot_index()) {
+        let id = state.volume.id;
+        if recorder.volumes.outvoted.lock().remove(&id) {
+            tracing::warn!(
+                "this recorder's copy of volume {id} differs from the majority, and is fetched again"
+            );
+            remove_copy(recorder, store, state, || true)?;
         }
     }
-    if missing.is_empty()
-        && replaced_dir.exists()
-        && let Err(error) = fs::remove_dir_all(&replaced_dir)
-    {
-        errors.push(error.into());
-    }
+    Ok(())
 }
 
 fn give_up_spare(
@@ -143,7 +225,8 @@ fn give_up_spare(
     // A later volume stays, because a crash would have its entries applied again.
     let snapshot_index = recorder.snapshot_index();
     let has_copy = |state: &VolumeState| {
-        state.is_ready || recorder.is_tiered(state) || recorder.is_outdated(state.volume.id)
+        let is_in_tier = recorder.is_tiered(state) || recorder.is_outdated(state.volume.id);
+        state.is_ready || is_in_tier || OwnCopy::find(recorder, state.volume).is_some()
     };
     let mut spare = BTreeMap::new();
     for state in states {
@@ -156,17 +239,18 @@ fn give_up_spare(
     let (confirmed, silence) = confirmed_by_replicas(recorder, spare.keys().copied().collect());
     errors.extend(silence);
     for id in confirmed {
-        if let Err(error) = give_up_copy(recorder, store, spare[&id]) {
-            errors.push(error);
-        }
+        // This recorder may have become a replica meanwhile, and confirmed the volume to a peer.
+        errors.extend(remove_copy(recorder, store, spare[&id], || !recorder.is_replica(id)).err());
     }
 }
 
-/// Removes a volume that all its replicas have, from the tier and from the disk.
-fn give_up_copy(
+/// Removes a volume that other recorders have, from the tier and from the disk. `is_unwanted` has
+/// the last word, while the volume cannot be confirmed to a peer.
+fn remove_copy(
     recorder: &Recorder,
     store: &Store,
     state: &VolumeState,
+    is_unwanted: impl FnOnce() -> bool,
 ) -> Result<(), ReconcileError> {
     let id = state.volume.id;
     if state.is_ready {
@@ -174,11 +258,12 @@ fn give_up_copy(
         IdempotencyKeys::save(store, first..=last)?;
     }
 
-    // This recorder may have become a replica meanwhile, and confirmed the volume to a peer.
     let _lock = recorder.volumes.offload_lock.lock();
-    if recorder.is_replica(id) {
+    if !is_unwanted() {
         return Ok(());
     }
+    // IMPORTANT: objects that are partly deleted must not be on an inventory.
+    recorder.release_own_copies(|own| own == id)?;
     if let Some(tier) = recorder.tier() {
         tier.discard(id).map_err(ReconcileError::Tier)?;
     }
@@ -186,76 +271,12 @@ fn give_up_copy(
     Ok(())
 }
 
-/// Uses an outdated copy in the tier again if no other recorder has the volume.
-fn reinstate_last_copy(recorder: &Arc<Recorder>, id: u64) -> Result<(), ReconcileError> {
-    // The membership in a snapshot is complete, but a recorder may have joined since.
-    let is_last = recorder.why_unwritable().is_none()
-        && matches!(recorder.peer_files(id), Err(VolumeUnavailable::NoPeerHasIt { .. }));
-    let is_lost =
-        recorder.volumes.placement.read().volumes.get(&id).is_some_and(|placed| placed.lost);
-    let Some(tier) = recorder.tier() else { return Ok(()) };
-    if !is_last || is_lost {
-        return Ok(());
-    }
-
-    tracing::warn!(
-        "this recorder has the only copy of volume {id}: repeat the deletes that were made while \
-         it was stopped"
-    );
-    tier.reinstate(id).map_err(ReconcileError::Tier)
-}
-
-/// Fetches a volume from a peer, or from the recording that a snapshot replaced.
-fn fetch(
-    recorder: &Arc<Recorder>,
-    store: &Store,
-    state: &VolumeState,
-    replaced_dir: &Path,
-) -> Result<(), ReconcileError> {
-    let id = state.volume.id;
+fn check_space(store: &Store, state: &VolumeState) -> Result<(), ReconcileError> {
     let bytes = state.content.bytes;
     if store.free_bytes().is_some_and(|free| free - free / RESERVE_FRACTION < bytes) {
         return Err(ReconcileError::NoSpace { bytes });
     }
-
-    // By this count the store notices a change of its rows during the copy, which the copy may
-    // lack.
-    let change_count = store.change_count();
-    match recorder.peer_files(id) {
-        Ok(files) => {
-            check_space_for_tiered(store, &files)?;
-            catch_up_with_source(recorder)?;
-            store.restore_volume(id, &files, change_count)?;
-        }
-        Err(unavailable) if replaced_dir.exists() => {
-            let replaced = Store::open(replaced_dir, StoreOptions::default())?;
-            let listed = replaced.serve_volume(id)?.ok_or(unavailable)?;
-            store.restore_volume(id, &as_remote_files(listed, replaced_dir), change_count)?;
-        }
-        Err(unavailable) => return Err(unavailable.into()),
-    }
     Ok(())
-}
-
-fn as_remote_files(listed: Vec<(Item, fs::File)>, dir: &Path) -> RemoteFiles {
-    let files = listed.into_iter().map(|(item, file)| RemoteFile {
-        path: dir.join(item.number.to_string()),
-        item,
-        file: Arc::new(file),
-    });
-    Arc::new(files.collect())
-}
-
-/// The files of a peer that is ahead may have had corrections, which this recorder would apply to
-/// them a second time.
-fn catch_up_with_source(recorder: &Arc<Recorder>) -> Result<(), ReconcileError> {
-    let index = recorder.remote_cache.highest_served_index.load(Ordering::Acquire);
-    let applied = recorder
-        .block_on(|recorder| async move { recorder.wait_applied(index, APPLY_TIMEOUT).await });
-    match applied.flatten() {
-        Some(_) => Ok(()),
-        None => Err(ReconcileError::Lagging),
-    }
 }
 
 fn check_space_for_tiered(store: &Store, files: &RemoteFiles) -> Result<(), ReconcileError> {

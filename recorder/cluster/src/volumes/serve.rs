@@ -145,12 +145,13 @@ impl ServedFiles {
         self.0.lock().retain(|_, open| open.last_used.elapsed() < IDLE_TIMEOUT);
     }
 
-    /// Reads a range of a file that [`Self::list`] has listed.
+    /// Reads a range of a file that [`Self::list`] has listed, with the size `listed_size`.
     pub fn read(
         &self,
         store: &Store,
         volume: u64,
         number: u64,
+        listed_size: Option<u64>,
         offset: u64,
         length: u64,
     ) -> Result<Bytes, ServeError> {
@@ -166,6 +167,10 @@ impl ServedFiles {
                 self.use_open_file(number).ok_or(ServeError::FilesChanged)?
             }
         };
+        // After a snapshot the same number means another file.
+        if listed_size.is_some_and(|listed| file.size().is_ok_and(|size| size != listed)) {
+            return Err(ServeError::FilesChanged);
+        }
 
         let mut bytes = vec![0; length.min(MAX_READ_BYTES) as usize];
         file.read_at(&mut bytes, offset)?;

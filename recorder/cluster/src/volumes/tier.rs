@@ -27,15 +27,20 @@ impl Recorder {
         state.volume.away.is_some() && self.tier().is_some_and(|tier| tier.holds(state.volume.id))
     }
 
-    /// Whether the copy in this recorder's tier has to be replaced by that of another replica.
+    /// Whether this recorder has a current copy of a volume, on its disk or in its tier.
+    pub fn has_copy(&self, state: &VolumeState) -> bool {
+        state.volume.away.is_none() || self.is_tiered(state)
+    }
+
+    /// Whether the copy in this recorder's tier may have missed a deletion or correction.
     pub fn is_outdated(&self, volume: u64) -> bool {
         self.tier().is_some_and(|tier| tier.is_outdated(volume))
     }
 
     /// Whether this recorder has yet to fetch a volume, or to give it up.
     pub fn is_moving(&self, state: &VolumeState) -> bool {
-        let is_stored = state.volume.away.is_none() || self.is_tiered(state);
-        is_stored != self.is_replica(state.volume.id) || self.is_outdated(state.volume.id)
+        self.has_copy(state) != self.is_replica(state.volume.id)
+            || self.is_outdated(state.volume.id)
     }
 
     /// Begins a volume on all voters, and returns whether that was committed. The leader then

@@ -33,7 +33,8 @@ pub enum Command {
     /// Compare the rows of all replicas now; the exit code is 1 unless all of them agree
     #[command(
         after_help = "Example:\n  tidewire cluster verify --server http://127.0.0.1:8081\n\n\
-                            A replica that differs from the majority of its group gets their files."
+                            A replica that differs from the majority of its group gets their files.\n\
+                            The exit code is 1 if replicas differ, or one does not take part."
     )]
     Verify(Server),
     /// Print the command with which another recorder joins, on this machine or another

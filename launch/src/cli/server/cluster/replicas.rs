@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tidewire_client::Client;
 use tidewire_edge::base::output::plain;
 use tidewire_edge::base::{AlreadyReported, Progress, output};
-use tidewire_store::replication::checksum::{Comparison, Difference};
+use tidewire_store::replication::checksum::{Difference, GroupComparison};
 
 const ROUTE: &str = "/api/v1/cluster/verify";
 
@@ -26,7 +26,7 @@ enum Response {
 #[derive(Deserialize, Serialize)]
 struct ComparisonReport {
     ok: bool,
-    groups: Vec<Comparison>,
+    groups: Vec<GroupComparison>,
 }
 
 pub fn verify(client: &Client, json: bool) -> anyhow::Result<()> {
@@ -60,7 +60,7 @@ fn await_report(client: &Client, progress: &mut Progress) -> anyhow::Result<Comp
     }
 }
 
-fn print_comparison(comparison: &Comparison) {
+fn print_comparison(GroupComparison { comparison, uncompared_rows, .. }: &GroupComparison) {
     let group = plain(&comparison.group);
     let replicas = output::number(comparison.compared.len() as u64, "replica");
     let unit = if comparison.differences.is_empty() { "row" } else { "other row" };
@@ -74,10 +74,17 @@ fn print_comparison(comparison: &Comparison) {
         output::say(&format!("group {group}: {}", describe_difference(difference)));
     }
 
+    if *uncompared_rows > 0 {
+        output::note(&format!(
+            "group {group}: {} could not be compared, for want of a second copy that can be read \
+             now; `tidewire verify` checks their files",
+            output::number(*uncompared_rows, "row")
+        ));
+    }
     if let Some(from) = comparison.from_ns {
         output::note(&format!(
-            "group {group}: rows before {} were not compared: they are in a tier, or not on \
-             every recorder; `tidewire verify` checks their files",
+            "group {group}: rows before {} were not compared on all replicas: one runs an earlier \
+             release, or has data of format 1",
             output::time(from)
         ));
     }
@@ -100,7 +107,9 @@ fn describe_difference(difference: &Difference) -> String {
         .map(|(address, rows)| format!("{} on {}", output::number(*rows, "row"), plain(address)));
     let counts = Vec::from_iter(counts).join(", ");
     let remedy = match &difference.outvoted[..] {
-        [] => "no majority decides: give the wrong recorder an empty folder".to_owned(),
+        [] => "no majority decides: repeat the deletion or correction that a recorder has missed, \
+               or give it an empty folder"
+            .to_owned(),
         outvoted => format!("the majority replaces the files of {}", plain(&outvoted.join(", "))),
     };
     format!("the replicas differ in {}: {counts}; {remedy}", plain(&difference.table))

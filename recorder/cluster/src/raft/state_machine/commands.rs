@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use tidewire_idl::Sample;
 use tidewire_store::activity::Work;
+use tidewire_store::correction::LogPosition;
 use tidewire_store::replication::shards::Share;
 use tidewire_store::replication::{Change, IdempotencyKey, WriteOutcome};
 use tidewire_store::{Store, StoreError, TopicId};
@@ -18,6 +19,7 @@ use tidewire_store::{Store, StoreError, TopicId};
 use super::{StateMachine, retry_until_accepted};
 use crate::command::{Applied, Command, CommandHeader};
 use crate::raft::idempotency::{EarlierPart, KeyVerdict};
+use crate::volumes::history::{LoggedRewrite, Rewrite, removes_rows};
 use crate::volumes::{PlacementCommand, PlacementEffect};
 
 /// What a command's proposer is told.
@@ -148,8 +150,13 @@ impl StateMachine {
     }
 
     /// Applies the changes that a header has by itself. Most commands have at most one.
-    fn apply_header(&mut self, header: CommandHeader, entry: u64) -> Result<(), StoreError> {
+    fn apply_header(&mut self, mut header: CommandHeader, entry: u64) -> Result<(), StoreError> {
         let position = header.position(entry);
+        if let Some(ticket) = header.ticket.take()
+            && !self.corrections.lock().tickets.note(ticket, &header)
+        {
+            return Ok(());
+        }
 
         retry_until_accepted(|| self.keys.import(&self.store, &header.moved_keys, entry))?;
         if let Some(marks) = &header.marks {
@@ -157,7 +164,7 @@ impl StateMachine {
             self.change_store(entry, |store| store.apply_moved_marks(marks))?;
         }
         if let Some((map, fence)) = header.map.zip(header.fence) {
-            self.apply_map(Share { group: fence.group, map: *map }, entry)?;
+            self.apply_map(Share { group: fence.group, map: *map }, position)?;
         }
         if let Some(command) = header.placement_command {
             self.apply_placement(command, entry)?;
@@ -173,38 +180,68 @@ impl StateMachine {
             }
         }
 
+        if let Some(node) = header.able_member {
+            self.corrections.lock().able_members.insert(node);
+        }
+        if let Some(id) = header.finished_ticket {
+            self.corrections.lock().tickets.finish(id);
+        }
+
         if let Some(deletion) = header.deletion {
-            self.note_rewrite(entry);
-            self.rewrite_store(entry, |store| store.apply_deletion(&deletion))?;
+            self.rewrite(Rewrite::Deletion(deletion), position)?;
             self.refresh_replay_filter()?;
         }
         if let Some(correction) = header.correction {
-            self.note_rewrite(entry);
-            self.rewrite_store(entry, |store| store.apply_correction(&correction, position))?;
+            self.rewrite(Rewrite::Correction(correction), position)?;
             // The entry may have further commands, which the recording lacks.
             self.state.contained_correction.take_if(|contained| *contained == position);
         }
-        if let Some(change) = header.change
-            && !header.repeats
-        {
-            if changes_rows(&change) {
-                self.note_rewrite(entry);
+        match header.change.filter(|_| !header.repeats) {
+            Some(change) if removes_rows(&change) => {
+                self.rewrite(Rewrite::Change(change), position)
             }
-            self.rewrite_store(entry, |store| store.apply_change(change.clone()))?;
+            Some(change) => {
+                // A shorter retention makes rows expire.
+                if matches!(change, Change::SetPolicy { .. }) {
+                    self.note_rewrite(entry);
+                }
+                self.rewrite_store(entry, |store| store.apply_change(change.clone()))
+            }
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// Installs a shard map. If that ends a move, the rows that this group does not own are purged.
-    fn apply_map(&mut self, new: Share, entry: u64) -> Result<(), StoreError> {
+    fn apply_map(&mut self, new: Share, position: LogPosition) -> Result<(), StoreError> {
         let old = self.state.share.replace(new.clone());
         let own_share = self.share.clone();
         own_share.replace(&new, || {
             let Some(old) = old.filter(|old| old.map.moving.is_some()) else { return Ok(()) };
-            self.note_rewrite(entry);
-            self.rewrite_store(entry, |store| store.apply_map(&old.map, &new.map, new.group))?;
+            self.rewrite(
+                Rewrite::Purge { old: old.map.into(), new: new.clone().into() },
+                position,
+            )?;
             self.refresh_replay_filter()
         })
+    }
+
+    /// Deletes or corrects stored data, and keeps that for the copies of volumes that miss it.
+    fn rewrite(&mut self, rewrite: Rewrite, position: LogPosition) -> Result<(), StoreError> {
+        self.note_rewrite(position.entry);
+        let is_correction = rewrite.is_correction();
+        if is_correction {
+            self.volumes.last_correction.fetch_max(position.entry, Ordering::AcqRel);
+        }
+
+        let newest_volume = self.volumes.placement.read().volumes.keys().next_back().copied();
+        let logged = LoggedRewrite { position, newest_volume, rewrite };
+        // A store may also have volumes from before its cluster.
+        if newest_volume.is_some() || self.store.tables().borrows() {
+            self.volumes.history.lock().add(logged.clone());
+        }
+        self.rewrite_store(position.entry, |store| logged.apply(store))?;
+        self.volumes.generation.fetch_add(u64::from(is_correction), Ordering::AcqRel);
+        Ok(())
     }
 
     fn apply_placement(&self, command: PlacementCommand, entry: u64) -> Result<(), StoreError> {
@@ -318,7 +355,7 @@ impl StateMachine {
     ///
     /// IMPORTANT: call this before the rows change.
     fn note_rewrite(&mut self, entry: u64) {
-        self.volumes.last_rewrite.store(entry, Ordering::Release);
+        self.volumes.last_rewrite.fetch_max(entry, Ordering::AcqRel);
         self.state.rollups_changed = entry;
     }
 
@@ -378,9 +415,4 @@ impl StateMachine {
         activity.count(Work::RaftApply, began, 0);
         changed.or_else(|error| self.unapplied.note(&self.store, entry, error))
     }
-}
-
-/// Whether a change can alter existing rows.
-fn changes_rows(change: &Change) -> bool {
-    !matches!(change, Change::CreateDatabase { .. } | Change::Topic { .. })
 }

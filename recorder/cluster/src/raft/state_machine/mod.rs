@@ -36,8 +36,11 @@ use super::{Entry, LogId, StorageError, Types, contained, files};
 use crate::ClusterError;
 use crate::checksums::ChecksumReplica;
 use crate::command::{Applied, DecodeError};
+use crate::correction::CorrectionState;
 use crate::file_shipping::SeqIndex;
+use crate::snapshot::SetAside;
 use crate::volumes::SharedPlacement;
+use crate::volumes::history::RewriteHistory;
 
 /// Pause between attempts while the store refuses writes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -56,6 +59,7 @@ pub struct StateMachineHandles {
     pub applied_index: watch::Receiver<u64>,
     pub writers: Arc<RwLock<SeenWriters>>,
     pub volumes: Arc<SharedPlacement>,
+    pub corrections: Arc<Mutex<CorrectionState>>,
     pub seq_index: Arc<Mutex<SeqIndex>>,
     pub share: Arc<OwnShare>,
     pub unapplied: Arc<Unapplied>,
@@ -71,8 +75,9 @@ pub struct StateMachine {
     /// Other tasks read this, so it is kept outside `state`, and copied into that for each
     /// snapshot.
     writers: Arc<RwLock<SeenWriters>>,
-    /// The placement is kept outside `state` in the same way.
+    /// These two are kept outside `state` in the same way.
     volumes: Arc<SharedPlacement>,
+    corrections: Arc<Mutex<CorrectionState>>,
     seq_index: Arc<Mutex<SeqIndex>>,
     share: Arc<OwnShare>,
     unapplied: Arc<Unapplied>,
@@ -108,13 +113,13 @@ impl StateMachine {
         let saved: Option<AppliedState> = files::read(&file)?;
         let mut state = saved.clone().unwrap_or_default();
         let writers = Arc::new(RwLock::new(std::mem::take(&mut state.writers)));
-        let placement = RwLock::new(std::mem::take(&mut state.placement));
-        let volumes = Arc::new(SharedPlacement { placement, ..SharedPlacement::default() });
+        let corrections = Arc::new(Mutex::new(std::mem::take(&mut state.corrections)));
 
         // The recording may be ahead of the snapshot.
         state.ahead = state.ahead.max(last_index);
         contained::note_contained(store.dir(), log, &mut state)?;
         let replay = ReplayFilter::open(&store, state.applied_index(), state.ahead)?;
+        let volumes = Arc::new(share_placement(&mut state, dir)?);
 
         let applied = watch::Sender::new(state.applied_index());
         let checkpointer = Checkpointer {
@@ -131,6 +136,7 @@ impl StateMachine {
             state,
             writers,
             volumes,
+            corrections,
             seq_index: Arc::default(),
             share,
             unapplied: Arc::default(),
@@ -147,6 +153,7 @@ impl StateMachine {
             applied_index: self.applied.subscribe(),
             writers: self.writers.clone(),
             volumes: self.volumes.clone(),
+            corrections: self.corrections.clone(),
             seq_index: self.seq_index.clone(),
             share: self.share.clone(),
             unapplied: self.unapplied.clone(),
@@ -161,6 +168,10 @@ impl StateMachine {
         let outcomes = match entry.payload {
             EntryPayload::Blank => Vec::new(),
             EntryPayload::Membership(members) => {
+                self.corrections
+                    .lock()
+                    .able_members
+                    .retain(|node| members.get_node(node).is_some());
                 self.state.members = StoredMembership::new(Some(id), members);
                 Vec::new()
             }
@@ -174,6 +185,22 @@ impl StateMachine {
         }
         Ok(outcomes)
     }
+}
+
+/// Takes what concerns volumes out of a saved state.
+fn share_placement(state: &mut AppliedState, dir: &Path) -> Result<SharedPlacement, ClusterError> {
+    // Each rewrite has raised that index, also in the releases that kept no history.
+    let empty_history = || RewriteHistory::beginning_after(state.rollups_changed);
+    let history = state.rewrites.take().unwrap_or_else(empty_history);
+    Ok(SharedPlacement {
+        placement: RwLock::new(std::mem::take(&mut state.placement)),
+        // IMPORTANT: contained entries are skipped, so a volume that is fetched must have had them.
+        last_rewrite: state.contained_index().into(),
+        last_correction: state.contained_index().into(),
+        history: Mutex::new(history),
+        set_aside: Mutex::new(SetAside::list(dir)?),
+        ..SharedPlacement::default()
+    })
 }
 
 /// Retries `work` while the store cannot take it for now, since a committed entry cannot be
@@ -243,6 +270,8 @@ impl RaftStateMachine<Types> for StateMachine {
         let mut state = self.state.clone();
         state.writers = self.writers.read().clone();
         state.placement = self.volumes.placement.read().clone();
+        state.rewrites = Some(self.volumes.history.lock().clone());
+        state.corrections = self.corrections.lock().clone();
         Checkpointer { state, ..self.checkpointer.clone() }
     }
 

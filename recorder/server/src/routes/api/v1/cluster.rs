@@ -213,10 +213,10 @@ pub async fn verify(
     let began = Instant::now();
     while began.elapsed() < VERIFY_TIMEOUT {
         let polled =
-            call_cluster(cluster.clone(), move |cluster| cluster.membership.compare_replicas(id))
+            call_cluster(cluster.clone(), move |cluster| cluster.membership.compare_groups(id))
                 .await?;
         if let Some(groups) = polled {
-            let is_ok = groups.iter().all(|group| group.is_ok());
+            let is_ok = groups.iter().all(|group| group.comparison.is_ok());
             return Ok(response::json(&json!({ "ok": is_ok, "groups": groups })));
         }
         tokio::time::sleep(VERIFY_POLL_INTERVAL).await;
