@@ -55,6 +55,7 @@ impl World {
 
         let general = [
             Excuse { phrase: "shard key", is_valid: self.started_groups > 1 },
+            Excuse { phrase: "spread over", is_valid: self.has_volumes },
             Excuse { phrase: "cannot check", is_valid: self.has_damage },
         ];
         let mut excuses = excuses.iter().chain(&general);

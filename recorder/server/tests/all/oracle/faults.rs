@@ -30,16 +30,11 @@ impl World {
             return self.apply_all(steps, node_index);
         }
 
-        // A correction goes on without a replica only if its release is known. Recorders ask for
-        // that every few seconds.
-        for replicator in self.nodes.iter().filter_map(|node| node.store.replicator()) {
-            replicator.members();
-        }
-
         self.has_damage = matches!(fault, Fault::Damage);
         let victim = self.nodes.remove(node_index);
         let victim = match fault {
             Fault::Down => self.while_down(victim, steps, node_index)?,
+            Fault::LongDown { .. } => self.while_log_is_purged(victim, steps, node_index)?,
             Fault::WrongClock(offset) => {
                 self.with_wrong_clock(victim, offset, steps, node_index)?
             }
@@ -51,9 +46,51 @@ impl World {
         self.nodes.insert(node_index, victim);
         self.set_time(self.now());
         self.nodes[node_index].configure(self.settings);
+        if let Fault::LongDown { with_peer: true } = fault {
+            self.catch_up_without_peer(node_index)?;
+        }
+        self.await_group(&group);
+        self.await_placement(&group);
         self.await_leaders();
         self.settle();
         self.compare_replicas(&group)
+    }
+
+    /// Stops another replica of the victim's group, until the victim has caught up. That one may
+    /// have the only other copies of the victim's volumes.
+    fn catch_up_without_peer(&mut self, victim_index: usize) -> Result<(), String> {
+        let group = self.nodes[victim_index].group.clone();
+        let is_peer = |index: &usize| *index != victim_index && self.nodes[*index].group == group;
+        let peer_index = (0..self.nodes.len()).rfind(is_peer).expect("a group of three");
+        let peer = self.nodes.remove(peer_index).kill();
+
+        self.await_group(&group);
+        self.await_leaders();
+        if self.has_volumes {
+            self.await_readable(&group);
+        }
+        for node in self.nodes.iter().filter(|node| node.group == group) {
+            check::rows(node, &mut self.model)?;
+        }
+
+        let mut peer = self.start_again(peer);
+        peer.configure(self.settings);
+        self.nodes.insert(peer_index, peer);
+        Ok(())
+    }
+
+    fn while_log_is_purged(
+        &mut self,
+        victim: Node,
+        steps: &[Step],
+        node_index: usize,
+    ) -> Result<Node, String> {
+        let stopped = victim.kill();
+        self.apply_all(steps, node_index)?;
+        self.purge_log(&stopped.group)?;
+        let victim = self.start_again(stopped);
+        until("it has got a snapshot", || victim.is_replaced());
+        Ok(victim)
     }
 
     fn apply_all(&mut self, steps: &[Step], node_index: usize) -> Result<(), String> {

@@ -64,7 +64,10 @@ impl World {
             self.nodes.push(self.start_again(new));
         }
 
-        until("all nodes vote", || self.nodes[first..].iter().all(|node| node.voters() == size));
+        until("all nodes vote", || {
+            self.install_snapshots();
+            self.nodes[first..].iter().all(|node| node.voters() == size)
+        });
         if first > 0 {
             self.await_map("the group has slots", |map| {
                 map.named(&name).is_some_and(|group| map.owns_anything(group.id))

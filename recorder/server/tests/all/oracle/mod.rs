@@ -19,15 +19,17 @@ mod node;
 mod runner;
 mod script;
 mod steps;
+mod volumes;
 mod world;
 mod writes;
 
+use node::Node;
 use runner::{Tracing, explore, run};
 use script::{
     DAY, Fault, HOUR, Key, START, Step, generate, generate_faulty, generate_lost_groups,
-    generate_sharded, on_each_node_in_turn, with_corrections,
+    generate_mixed, generate_sharded, on_each_node_in_turn, with_corrections,
 };
-use world::Shape;
+use world::{Shape, World};
 
 const THREE_REPLICAS: Shape = Shape::Cluster(&[3]);
 const TWO_GROUPS: Shape = Shape::Cluster(&[1, 1]);
@@ -124,6 +126,41 @@ fn a_deletion_reaches_a_rollup_that_only_the_peers_have_built() {
 fn groups_equal_the_model_after_one_is_lost_and_restored() {
     let seeds = 1;
     explore(TWO_GROUPS, seeds, generate_lost_groups);
+}
+
+#[test]
+fn replicas_equal_the_model_where_volumes_tiers_snapshots_and_groups_meet() {
+    let seeds = 1;
+    explore(Shape::ShortLogs, seeds, generate_mixed);
+}
+
+/// The recorder without a copy runs no maintenance while the retention is short.
+#[test]
+fn a_rollup_stands_for_rows_that_have_expired_in_the_volumes_of_others() {
+    let row = (Key { table: 0, series: 0, time: START - 20 * DAY }, [Some(5.0), None]);
+    let mut world = World::new(THREE_REPLICAS);
+    let mut apply = |step, node| {
+        world.apply(&step, node).unwrap();
+        world.settle();
+        let is_local = |node: &Node| node.store.volumes().iter().any(|state| state.is_ready);
+        world.nodes.iter().position(|node| !is_local(node))
+    };
+    apply(Step::Write(vec![row]), 0);
+    apply(Step::Roll, 0);
+    let reader = apply(Step::Divide { copies: 2 }, 0).unwrap();
+
+    apply(Step::Keep(Some(7)), 0);
+    apply(Step::Maintain, (reader + 1) % 3);
+    apply(Step::Maintain, (reader + 2) % 3);
+    apply(Step::Keep(None), 0);
+
+    let reader = &world.nodes[reader];
+    let query = format!("SELECT time FROM \"{}\"", script::TABLES[0]);
+    assert!(
+        check::sql(reader, &query).map_or(0, |result| result.rows.len()) == 0,
+        "it has expired"
+    );
+    assert_eq!(world.events.check(reader, world.model.horizon), Ok(()));
 }
 
 /// The cluster's first rows are older than any shard map.

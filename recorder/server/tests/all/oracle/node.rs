@@ -76,6 +76,7 @@ pub struct Environment {
     /// The true time. Each recorder has a clock of its own.
     pub clock: AtomicI64,
     pub sharding: Arc<Mutex<Option<Sharding>>>,
+    pub has_short_logs: bool,
 }
 
 pub fn until(what: &str, done: impl FnMut() -> bool) {
@@ -108,6 +109,9 @@ impl OpenedNode {
         let cluster = address.map(|address| {
             let mut options = ClusterOptions::new(address);
             options.join = join.iter().map(SocketAddr::to_string).collect();
+            if environment.has_short_logs {
+                options.keep_log_bytes = 1024;
+            }
             let sharding = environment.sharding.clone();
             let mut extensions = Extensions::default();
             extensions.records = true;

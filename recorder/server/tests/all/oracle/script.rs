@@ -106,6 +106,12 @@ pub enum Step {
     FromTier,
     /// Takes a backup, and goes on with its restored copy.
     Restore,
+    /// The group of the step's node begins a volume, and keeps so many copies of each.
+    Divide {
+        copies: usize,
+    },
+    /// The step's node moves its copies of volumes to its tier.
+    CopiesToTier,
     /// Starts a replica group of this many recorders, unless there are three groups.
     AddGroup(usize),
     /// Begins to drain the group of the step's node. The following steps run while its rows move.
@@ -150,6 +156,10 @@ pub enum Correction {
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
     Down,
+    /// It is down until it needs a snapshot, and may have to install that without one of its peers.
+    LongDown {
+        with_peer: bool,
+    },
     /// The node's clock is ahead by this time.
     WrongClock(i64),
     /// It crashes after this many file operations, most often within an entry.
@@ -243,6 +253,49 @@ pub fn generate_faulty(seed: u64) -> Script {
         Step::Faulty(Fault::Down, longer_policy),
     ];
     script.extend(ending.map(|step| ScriptStep::on_random_node(step, &mut random)));
+    script
+}
+
+/// Makes a script for [short logs](super::world::Shape::ShortLogs). The seed decides which features
+/// meet: how many copies volumes have, and whether there are tiers and a second group.
+pub fn generate_mixed(seed: u64) -> Script {
+    const ROUNDS: usize = 3;
+    const PLAIN_STEPS: usize = 10;
+    const FAULTY_STEPS: usize = 5;
+
+    let mut random = StdRng::seed_from_u64(seed.rotate_left(16));
+    let copies = if random.random_bool(0.8) { 2 } else { 3 };
+    let has_tiers = random.random_bool(0.5);
+    let second_group = [None, None, Some(1), Some(3)][random.random_range(0..4)];
+    let round_steps = PLAIN_STEPS + FAULTY_STEPS;
+    let steps = generate_with(seed, ROUNDS * round_steps, SHARDED_SERIES, |_, _| None);
+
+    let mut script = Vec::new();
+    for (round, steps) in steps.chunks(round_steps).enumerate() {
+        let (plain, during) = steps.split_at(PLAIN_STEPS);
+        script.extend_from_slice(plain);
+        let mut during: Vec<Step> = during.iter().map(|entry| entry.step.clone()).collect();
+        during.retain(|step| !matches!(step, Step::Restart { .. }));
+        let fault = if random.random_bool(0.7) {
+            Fault::LongDown { with_peer: random.random_bool(0.7) }
+        } else {
+            random_fault(&mut random)
+        };
+
+        // The node that has the fault is the one with the newest volume and the tier.
+        let choice = random.random();
+        let mut add = |step| script.push(ScriptStep { step, choice });
+        add(Step::Divide { copies });
+        if has_tiers {
+            add(Step::CopiesToTier);
+        }
+        add(Step::Faulty(fault, during));
+        match (round, second_group) {
+            (0, Some(size)) => add(Step::AddGroup(size)),
+            (1, Some(_)) if random.random_bool(0.5) => add(Step::Drain),
+            _ => {}
+        }
+    }
     script
 }
 

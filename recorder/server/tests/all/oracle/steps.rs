@@ -20,6 +20,17 @@ const MIRRORED_TABLE: usize = 0;
 impl World {
     /// Applies a step through the node with this index.
     pub fn apply(&mut self, step: &Step, node_index: usize) -> Result<(), String> {
+        // A recorder counts rows in the volumes of others as expired once they are past their
+        // retention. So the rollups get them first, as they would within seconds.
+        let may_mark_volumes = match step {
+            Step::Divide { .. } => true,
+            Step::Keep(_) | Step::Alter(_) | Step::Pass(_) | Step::CopiesToTier => self.has_volumes,
+            _ => false,
+        };
+        if may_mark_volumes {
+            self.build_rollups(node_index)?;
+        }
+
         let earliest_event = match step {
             Step::Write(rows) => self.write_events(node_index, rows, false)?,
             Step::Import(rows) => self.write_events(node_index, rows, self.is_alone())?,
@@ -77,6 +88,9 @@ impl World {
             }
             Step::Restore if is_alone => self.restart_from_backup()?,
             Step::ToTier | Step::FromTier | Step::Restore => {}
+
+            Step::Divide { copies } => self.divide(node_index, copies)?,
+            Step::CopiesToTier => self.move_copies_to_tier(node_index)?,
 
             Step::AddGroup(size) => self.add_group(size, true),
             Step::Drain => self.drain(node_index)?,

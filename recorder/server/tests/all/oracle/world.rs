@@ -28,6 +28,8 @@ pub struct World {
     pub draining: Option<String>,
     /// A replica is running with a damaged file.
     pub has_damage: bool,
+    /// Some group has divided its old data.
+    pub has_volumes: bool,
 }
 
 /// The recorders with which a run begins.
@@ -36,6 +38,9 @@ pub enum Shape {
     Alone,
     /// The number of recorders in each replica group.
     Cluster(&'static [usize]),
+    /// One group of three. All groups keep so little of their logs that a recorder which is down
+    /// for some seconds needs a snapshot.
+    ShortLogs,
 }
 
 pub fn error_text(error: impl ToString) -> String {
@@ -48,7 +53,11 @@ impl World {
         let mut world = Self {
             nodes: Vec::new(),
             root: tempfile::tempdir().unwrap(),
-            environment: Environment { clock: AtomicI64::new(START), sharding: Arc::default() },
+            environment: Environment {
+                clock: AtomicI64::new(START),
+                sharding: Arc::default(),
+                has_short_logs: matches!(shape, Shape::ShortLogs),
+            },
             model: Model::default(),
             events: Events::default(),
             settings: Settings::default(),
@@ -57,9 +66,11 @@ impl World {
             started_groups: 0,
             draining: None,
             has_damage: false,
+            has_volumes: false,
         };
         match shape {
             Shape::Alone => world.add_group(1, false),
+            Shape::ShortLogs => world.add_group(3, true),
             Shape::Cluster(sizes) => sizes.iter().for_each(|size| world.add_group(*size, true)),
         }
         world
@@ -97,7 +108,9 @@ impl World {
         let stopped = if is_kill { old.kill() } else { old.close() };
         let mut node = self.start_again(stopped);
         node.configure(self.settings);
+        let group = node.group.clone();
         self.nodes.insert(node_index, node);
+        self.await_group(&group);
         self.await_leaders();
     }
 
