@@ -49,11 +49,11 @@ options_for() {
     grep -qxF -- "$crate" <<<"$light" || unify=tidewire-unify
   done
   echo -p $unify
-  # The full program has these two without their default features, of which that of tidewire-replay brings Arrow. Cargo can turn
-  # default features off only for all selected crates.
+  # Both programs have tidewire-replay without its default feature, which brings Arrow. Cargo can turn default features off only
+  # for all selected crates.
   [[ $unify == tidewire-unify-edge && $selected =~ \ tidewire-(edge|replay)\  ]] || return 0
   echo --no-default-features
-  [[ $selected != *" tidewire-edge "* ]] || echo --features tidewire-edge/cyclone
+  [[ $selected != *" tidewire-edge "* ]] || echo --features tidewire-edge/default
   [[ $selected != *" tidewire-text "* ]] || echo --features tidewire-text/default
 }
 # Prints the crates that arguments of Cargo name with -p.

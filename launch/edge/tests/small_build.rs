@@ -18,31 +18,29 @@ const HEAVY: [&str; 9] = [
     "sqlparser",
 ];
 
-/// A line for each third-party crate that building `package` compiles, with its version and
-/// features.
-fn third_party_crates(package: &str) -> BTreeSet<String> {
+/// A line for each crate that building `package` compiles, with its version and features.
+fn compiled_crates(package: &str) -> BTreeSet<String> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(root()).args(["tree", "--frozen", "--edges", "normal,build"]);
     cargo.args(["--prefix", "none", "--format", "{p} {f}", "--package", package]);
     let tree = CommandOutput::of(&mut cargo).succeeds().out;
 
-    let lines = tree.lines().filter(|line| !line.starts_with("tidewire"));
-    let crates: BTreeSet<String> = lines.map(|line| line.replace(" (*)", "")).collect();
+    let crates: BTreeSet<String> = tree.lines().map(|line| line.replace(" (*)", "")).collect();
     assert!(crates.iter().any(|line| line.starts_with("zenoh ")), "{tree}");
     crates
 }
 
 #[test]
 fn it_links_no_heavy_crate() {
-    let mut heavy = third_party_crates("tidewire-edge");
+    let mut heavy = compiled_crates("tidewire-edge");
     heavy.retain(|line| HEAVY.iter().any(|name| line.starts_with(name)));
     assert!(heavy.is_empty(), "only the full program may link {heavy:#?}");
 }
 
 #[test]
 fn the_full_build_reuses_all_its_dependencies() {
-    let small = third_party_crates("tidewire-edge");
-    let full = third_party_crates("tidewire");
+    let small = compiled_crates("tidewire-edge");
+    let full = compiled_crates("tidewire");
     let differing: Vec<_> = small.difference(&full).collect();
     assert!(
         differing.is_empty(),
