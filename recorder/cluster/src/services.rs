@@ -23,7 +23,7 @@ use tidewire_store::replication::{
 use tidewire_store::volumes::{RemoteFiles, RemoteVolumes};
 use tidewire_store::{Batch, StoreError};
 
-use crate::command::CommandHeader;
+use crate::command::{CommandHeader, Fence};
 use crate::recorder::{APPLY_TIMEOUT, BusPresence, Recorder};
 use crate::shards::{Load, MemberShards};
 
@@ -149,6 +149,16 @@ impl ReplicatedLog for RunningServices {
         if let Some(last) = last.flatten() {
             self.wait_for(last);
         }
+    }
+
+    fn require_current(&self) -> Result<(), StoreError> {
+        // Only a commit is proof: a leader that has been replaced does not know it at once.
+        let fence = self.0.share.group().and_then(Fence::any_version);
+        let empty = self.0.propose(CommandHeader { fence, ..Default::default() }, Vec::new())?;
+        if !self.wait_for(empty.index) {
+            return Err(StoreError::Alone { what: "this recorder lags behind its group".into() });
+        }
+        Ok(())
     }
 
     fn entries_behind(&self) -> u64 {

@@ -413,3 +413,16 @@ fn a_recorder_knows_what_it_has_acknowledged_after_a_snapshot() {
 
     assert_eq!(group.services(1).replication.log.acknowledged_index(), acknowledged);
 }
+
+/// A statement would otherwise be checked against tables that the others may have renamed.
+#[test]
+fn a_recorder_that_is_cut_off_does_not_pass_for_current() {
+    let mut group = Group::start(3);
+    let log = group.services(0).replication.log;
+    until("it is current", || log.require_current().is_ok());
+
+    group.stop_node(1);
+    group.stop_node(2);
+
+    assert!(log.require_current().is_err());
+}

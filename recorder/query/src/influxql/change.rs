@@ -27,7 +27,7 @@ pub(super) fn apply(
     let store = &*open.store;
     // A change is checked against all that was acknowledged before it.
     if let Some(log) = store.replicated_log() {
-        log.catch_up();
+        log.require_current().map_err(write_error)?;
     }
     let names = &match statement {
         // These check no names, so they need not ask the other groups of a cluster for theirs.

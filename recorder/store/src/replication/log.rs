@@ -130,6 +130,14 @@ pub trait ReplicatedLog: Debug + Send + Sync {
     /// Waits, with a timeout, until this store has applied what any peer has applied now.
     fn catch_up(&self) {}
 
+    /// Waits until this store has all that its group has committed. Unlike [`Self::catch_up`], it
+    /// fails if that is not certain.
+    #[doc(hidden)]
+    fn require_current(&self) -> Result<(), StoreError> {
+        self.catch_up();
+        Ok(())
+    }
+
     /// How many entries this store has yet to apply. It may ask the peers.
     fn entries_behind(&self) -> u64 {
         0
