@@ -82,7 +82,7 @@ pub fn run(
         sending_seconds.push(send_only(&pair)?);
     }
 
-    let mut figures = compare(&methods, median(&sending_seconds));
+    let mut figures = compare(&methods, median(&sending_seconds), note);
     figures.retain(|figure| figure.name.contains(only));
     Ok(figures)
 }
@@ -114,7 +114,11 @@ fn available_methods(
 /// A quantity has a name, a unit, and a way to read it from a run.
 type Quantity<'a> = (&'a str, &'static str, &'a dyn Fn(&IngressRun) -> f64);
 
-fn compare(methods: &[ReceiveMethod], sending_seconds: f64) -> Vec<Figure> {
+fn compare(
+    methods: &[ReceiveMethod],
+    sending_seconds: f64,
+    note: &mut dyn FnMut(&str),
+) -> Vec<Figure> {
     let quantities: [Quantity<'_>; 4] = [
         ("datagrams a second of one processor, receiving", "1/s", &|run| {
             1.0 / (run.datagram_seconds - sending_seconds)
@@ -133,6 +137,11 @@ fn compare(methods: &[ReceiveMethod], sending_seconds: f64) -> Vec<Figure> {
         for method in others {
             let ours: Vec<f64> = method.runs.iter().map(value).collect();
             let name = format!("{quantity}, {}", method.name);
+            // The sender's part is measured at another moment, when the processor may be slower.
+            if ours.iter().chain(&theirs).any(|value| *value <= 0.0) {
+                note(&format!("left out, since the machine is too busy to measure it: {name}"));
+                continue;
+            }
             figures.push(Figure::of_runs(name, unit, &ours, baseline.name, &theirs));
         }
     }
