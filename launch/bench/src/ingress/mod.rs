@@ -137,7 +137,7 @@ fn compare(
         for method in others {
             let ours: Vec<f64> = method.runs.iter().map(value).collect();
             let name = format!("{quantity}, {}", method.name);
-            // The sender's part is measured at another moment, when the processor may be slower.
+            // The sender's part is measured at another moment, when the CPU may be slower.
             if ours.iter().chain(&theirs).any(|value| *value <= 0.0) {
                 note(&format!("left out, since the machine is too busy to measure it: {name}"));
                 continue;

@@ -105,7 +105,8 @@ fn rows_of(part: &PartChecksums) -> u64 {
 
 fn add(total: &mut GroupComparison, part: GroupComparison) {
     total.uncompared_rows += part.uncompared_rows;
-    let (total, part) = (&mut total.comparison, part.comparison);
+    let total = &mut total.comparison;
+    let part = part.comparison;
     total.rows += part.rows;
     total.differences.extend(part.differences);
     for table in part.skipped {

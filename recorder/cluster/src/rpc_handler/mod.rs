@@ -226,7 +226,8 @@ impl RpcHandler {
         let items = block_in_place(|| self.served_files.list(&self.store, volume))?;
         // IMPORTANT: corrections are looked at after the files, which may have had one meanwhile.
         let last_correction = Some(self.recorder.volumes.last_correction.load(Ordering::Acquire));
-        if let Some(wanted) = exactly.filter(|_| items.is_some())
+        if items.is_some()
+            && let Some(wanted) = exactly
             && block_in_place(|| LastCorrection::of(self.store.dir()))? != wanted
         {
             return Err(RequestError::OtherCorrection);

@@ -64,9 +64,10 @@ impl<'a> OwnCopy<'a> {
 
     /// Uses a copy in the tier again if it has missed nothing, and returns whether it did.
     pub fn reinstate(&self) -> Result<bool, OwnCopyError> {
-        let Some(tier) = self.recorder.tier().filter(|_| self.is_in_tier()) else {
+        if !self.is_in_tier() {
             return Ok(false);
-        };
+        }
+        let Some(tier) = self.recorder.tier() else { return Ok(false) };
         self.catch_up()?;
 
         // IMPORTANT: the lock keeps the next rewrite waiting until the tier holds the volume.
@@ -145,7 +146,9 @@ impl<'a> OwnCopy<'a> {
             scratch.offload_volume(other.volume.id)?;
         }
 
-        if let Some(tier) = self.recorder.tier().filter(|_| self.is_in_tier()) {
+        if self.is_in_tier()
+            && let Some(tier) = self.recorder.tier()
+        {
             let objects = tier.borrow_once(id).map_err(OwnCopyError::Tier)?;
             scratch.restore_volume(id, &objects, scratch.change_count())?;
         }

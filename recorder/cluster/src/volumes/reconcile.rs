@@ -156,7 +156,7 @@ fn obtain(
 ) -> Result<(), ReconcileError> {
     let id = state.volume.id;
     let is_replica = recorder.is_replica(id);
-    let own_copy = OwnCopy::find(recorder, state.volume).filter(|_| !recorder.is_lost(id));
+    let own_copy = if recorder.is_lost(id) { None } else { OwnCopy::find(recorder, state.volume) };
     match &own_copy {
         Some(own_copy) if own_copy.reinstate()? => return Ok(()),
         None if !is_replica => return Ok(()),
