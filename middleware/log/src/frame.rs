@@ -12,7 +12,7 @@ pub const PREFIX_BYTES: usize = 8;
 const LENGTH_BYTES: usize = 4;
 
 /// A power failure leaves whole sectors unwritten.
-const SECTOR_BYTES: usize = 512;
+pub(crate) const SECTOR_BYTES: usize = 512;
 
 /// How one log uses the length field.
 #[derive(Clone, Debug)]

@@ -4,7 +4,8 @@
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
 //! A log is a folder of numbered [`Segments`], each a sequence of checksummed frames. Its owner
-//! supplies the [`Framing`] and the policy: when to sync and roll, and what to do about damage.
+//! supplies the [`Framing`] and the policy: when to roll, and what to do about damage. All logs
+//! share one rule for when to [`sync`], and one reserve of space on their [`disk`].
 //!
 //! ```
 //! use tidewire_log::{Layout, Segments};
@@ -19,11 +20,17 @@
 //! # Ok::<(), std::io::Error>(())
 //! ```
 
+pub mod disk;
 pub mod files;
 mod frame;
 mod lock;
+pub mod note;
+pub mod output;
 mod segment;
+pub mod sync;
+mod zero_fill;
 
 pub use frame::{Frame, Framing, Layout, PREFIX_BYTES, Scanner, TornWrite};
 pub use lock::{FolderLock, LockError};
 pub use segment::{CommitWriter, Segments, append, append_with, truncate};
+pub use zero_fill::{ZERO_FILL_BYTES, is_torn_gap, write_over_zeros};

@@ -121,6 +121,8 @@ pub struct CommitWriter {
     file: Box<dyn LogFile>,
     path: PathBuf,
     len: u64,
+    /// The length at the last sync.
+    synced_len: u64,
     has_commit: bool,
 }
 
@@ -140,7 +142,8 @@ impl CommitWriter {
             let _ = files.remove(&path);
             return Err(error);
         }
-        Ok(Self { file, path, len: header.len() as u64, has_commit: false })
+        let len = header.len() as u64;
+        Ok(Self { file, path, len, synced_len: len, has_commit: false })
     }
 
     /// Bytes of the header and all commits.
@@ -148,25 +151,31 @@ impl CommitWriter {
         self.len
     }
 
-    /// Appends frames and, if `sync` is set, makes them durable; the first commit also syncs the
-    /// segment's name. After an error the segment is cut back to its last commit, or removed if it
-    /// has none. That may fail too, which the owner has to allow for.
+    /// Appends frames and, if `sync` is set, makes all commits durable; the first commit also syncs
+    /// the segment's name.
+    ///
+    /// After a failed write the segment is cut back to its last commit, and after a failed sync to
+    /// its last synced one. If it has no commit, it is removed. That may fail too, which the owner
+    /// has to allow for.
     pub fn commit(mut self, files: &dyn Files, frames: &[u8], sync: bool) -> io::Result<Self> {
-        if let Err(error) = self.write(files, frames, sync) {
-            // The caller needs the first error, not that of the rollback.
-            let _ = self.roll_back(files);
+        if let Err(error) = self.file.append(frames) {
+            self.roll_back(files, self.len);
             return Err(error);
         }
+        if sync && let Err(error) = self.sync(files) {
+            self.roll_back(files, self.synced_len);
+            return Err(error);
+        }
+
         self.len += frames.len() as u64;
+        if sync {
+            self.synced_len = self.len;
+        }
         self.has_commit = true;
         Ok(self)
     }
 
-    fn write(&mut self, files: &dyn Files, frames: &[u8], sync: bool) -> io::Result<()> {
-        self.file.append(frames)?;
-        if !sync {
-            return Ok(());
-        }
+    fn sync(&mut self, files: &dyn Files) -> io::Result<()> {
         self.file.sync()?;
         if !self.has_commit
             && let Some(dir) = self.path.parent()
@@ -176,7 +185,8 @@ impl CommitWriter {
         Ok(())
     }
 
-    fn roll_back(&mut self, files: &dyn Files) -> io::Result<()> {
-        if self.has_commit { self.file.truncate(self.len) } else { files.remove(&self.path) }
+    /// The caller needs the first error, so that of the rollback is dropped.
+    fn roll_back(&mut self, files: &dyn Files, len: u64) {
+        let _ = if self.has_commit { self.file.truncate(len) } else { files.remove(&self.path) };
     }
 }
