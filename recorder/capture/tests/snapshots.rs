@@ -12,8 +12,9 @@ use tidewire_capture::snapshots::{SnapshotState, finished};
 use tidewire_capture::upload::Outbox;
 use tidewire_capture::{CaptureOptions, Recorder, SnapshotOptions, StartOptions};
 use tidewire_skip::until;
-use tidewire_store::Store;
 use tidewire_store::checkpoint::Checkpoint;
+use tidewire_store::{Store, StoreOptions};
+use tidewire_types::event::Anomaly;
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
@@ -72,6 +73,51 @@ fn a_snapshot_is_listed_when_its_time_is_up_and_checkpoints_have_the_list() {
     let scratch = tempfile::tempdir().unwrap();
     let checkpoint = Checkpoint::take(dir.path(), scratch.path(), &|_| false).unwrap();
     assert!(checkpoint.files.iter().any(|file| file.name == "snapshots.jsonl"));
+}
+
+/// Starts a recorder whose store syncs nothing by itself, beyond its first commit.
+fn recorder_without_syncs(bus: &Participant, dir: &Path, options: CaptureOptions) -> Recorder {
+    let never = 1_000_000 * HOUR;
+    let store = Store::open(dir, StoreOptions { block_age: HOUR, ..Default::default() }).unwrap();
+    store.sync_every(never);
+    let mut start_options = StartOptions::default();
+    start_options.snapshot_after = HOUR;
+    Recorder::start_with_options(bus, store, options, tidewire_types::registry(), start_options)
+        .unwrap()
+}
+
+#[test]
+fn a_snapshot_does_not_wait_for_the_sync_interval() {
+    let bus = participant(testing::free_domain(), "plant", SHM);
+    let dir = tempfile::tempdir().unwrap();
+    let options = CaptureOptions { snapshot: Some(Default::default()), ..Default::default() };
+    let recorder = recorder_without_syncs(&bus, dir.path(), options);
+    let speed = matched_writer(&bus, "speed");
+
+    recorder.snapshot();
+    for count in 1..=3 {
+        write_samples(&speed, 1);
+        until_stats(&recorder, "the sync", |stats| stats.acknowledged() == count);
+    }
+}
+
+#[test]
+fn an_anomaly_has_the_samples_before_it_synced() {
+    let bus = participant(testing::free_domain(), "plant", SHM);
+    let dir = tempfile::tempdir().unwrap();
+    let recorder = recorder_without_syncs(&bus, dir.path(), CaptureOptions::default());
+    let speed = matched_writer(&bus, "speed");
+    let anomalies = bus.writer::<Anomaly>("anomaly", &blocking_qos()).unwrap();
+    anomalies.wait_for_readers(1, TIMEOUT).unwrap();
+
+    write_samples(&speed, 1);
+    until_stats(&recorder, "the first commit", |stats| stats.acknowledged() == 1);
+    write_samples(&speed, 1);
+    until_stats(&recorder, "the sample", |stats| stats.topic("speed").unwrap().recorded == 2);
+    assert_eq!(recorder.stats().acknowledged(), 1);
+
+    anomalies.write(&Anomaly::default()).unwrap();
+    until_stats(&recorder, "the sync", |stats| stats.acknowledged() == 3);
 }
 
 #[test]

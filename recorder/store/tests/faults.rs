@@ -314,6 +314,53 @@ fn a_crash_while_the_disk_fails_keeps_what_was_acknowledged() {
     }
 }
 
+/// A store whose commits are not synced for the length of a test, with two commits of one sample
+/// each. Only the first is synced, since it begins a segment.
+fn with_unsynced_commit() -> Fixture {
+    let mut fixture = Fixture::new(lazy());
+    fixture.store.sync_every(Duration::from_secs(100 * 365 * 86_400));
+    fixture.append_and_sync(1);
+    let seq = fixture.append().unwrap();
+    until("the commit", || fixture.store.committed() == seq);
+    fixture
+}
+
+#[test]
+fn a_commit_that_nobody_waits_for_is_visible_before_its_sync() {
+    let fixture = with_unsynced_commit();
+    assert_eq!(fixture.stored_numbers(), [0, 1]);
+    assert_eq!(fixture.acknowledged_numbers(), [0]);
+
+    fixture.store.sync_soon();
+    until("the sync", || fixture.acknowledged_numbers() == [0, 1]);
+}
+
+#[test]
+fn the_sync_interval_acknowledges_the_last_commit() {
+    let mut fixture = Fixture::new(lazy());
+    fixture.store.sync_every(Duration::from_millis(200));
+    fixture.append_and_sync(1);
+    fixture.append().unwrap();
+    until("the sync", || fixture.acknowledged_numbers() == [0, 1]);
+}
+
+#[test]
+fn a_failed_sync_has_all_commits_since_the_last_one_written_again() {
+    for truncate_fails in [false, true] {
+        let mut fixture = with_unsynced_commit();
+        fixture.faults.fail_truncate.store(truncate_fails, Ordering::SeqCst);
+        fixture.faults.fail_sync.store(true, Ordering::SeqCst);
+        fixture.append().unwrap();
+        assert!(fixture.store.sync().is_err());
+        assert_eq!(fixture.acknowledged_numbers(), [0]);
+
+        fixture.faults.stop_failing();
+        until("the retry", || fixture.acknowledged_numbers() == [0, 1, 2]);
+        assert_eq!(fixture.stored_numbers(), [0, 1, 2]);
+        assert_eq!(verify(fixture.dir.path(), |_| {}).unwrap().problems, []);
+    }
+}
+
 #[test]
 fn a_disk_down_to_its_reserve_refuses_before_it_is_full() {
     let mut fixture = Fixture::new(StoreOptions { min_free_bytes: 1 << 20, ..lazy() });

@@ -55,7 +55,7 @@ impl LiveQuery {
             self.next_run = Instant::now() + self.interval;
             // The position is read before the query, so that rows that arrive meanwhile cause
             // another run.
-            let journal_position = self.context.store.acknowledged();
+            let journal_position = self.context.store.committed();
             if !self.may_have_changed(journal_position) {
                 continue;
             }

@@ -164,6 +164,10 @@ impl Shared {
             if state.closing {
                 return Err(StoreError::Closed);
             }
+            if state.journal.is_empty() {
+                // Once for each group commit is often enough.
+                self.check_free_space(&mut state);
+            }
             if let Some(refusal) = state.journal.refusal(origin.may_use_disk_reserve()) {
                 return Err(refusal.error(options.min_free_bytes));
             }

@@ -1,9 +1,10 @@
 //! The commit thread, which writes the queued records to the journal (the write-ahead log).
 //!
-//! Each round is a *group commit*: one write and one fdatasync for everything that has queued up.
-//! It then *acknowledges* the records' numbers (seqs), which releases the writers that wait for
-//! them. Between rounds the thread removes journal segments whose records are all in data files,
-//! and watches the free space.
+//! Each round is a *group commit*: one write for everything that has queued up. The records then
+//! survive the process, and readers see them. An fdatasync follows if a thread waits for it, or else
+//! at the store's sync interval. Only that *acknowledges* the records' numbers (seqs), and releases
+//! the writers that wait for them. Between rounds the thread removes journal segments whose records
+//! are all in data files.
 //!
 //! The thread also writes the catalog, which names the topics and series that records refer to.
 
@@ -12,6 +13,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+
+use tidewire_log::sync;
+use tidewire_text::duration::Backoff;
 
 use super::bypass::{self, FloodWatch, batch_interval, full_batch_bytes};
 use super::shared::Shared;
@@ -25,7 +29,11 @@ use crate::journal::write::JournalWriter;
 use crate::recovery::RecoveredJournal;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-const FREE_SPACE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// An idle store gets empty commits at growing intervals. They shrink the buffers and remove
+/// obsolete segments, and write nothing.
+const IDLE_BACKOFF: Backoff =
+    Backoff { initial: Duration::from_millis(500), max: Duration::from_secs(30) };
 
 /// The open segment is removed only from this size on, since the next commit has to create another.
 const MIN_RETIRED_BYTES: u64 = 64 << 10;
@@ -41,12 +49,17 @@ pub struct Committer {
     damaged_segments: Vec<PathBuf>,
     /// The catalog file, once it has been opened for appending.
     catalog: Option<Box<dyn LogFile>>,
-    free_space_checked_at: Option<Instant>,
+    /// How many empty commits have followed each other with nothing else happening.
+    idle_rounds: u32,
     spare: SpareBuffer,
     flood: FloodWatch,
     /// The last seq in the journal on disk. Right after opening, `acknowledged` is higher: it is at
     /// the end of a reservation.
     durable_seq: u64,
+    /// The last seq in the journal, synced or not.
+    written_seq: u64,
+    /// When the journal has to be synced, if it has unsynced records.
+    sync_due: Option<Instant>,
     /// The catalog on disk is damaged, or unknown after a failed write, so it has to be rewritten.
     rewrite_catalog: bool,
 }
@@ -60,6 +73,8 @@ struct GroupCommit {
     /// The last request for a topic registration that this commit completes.
     last_registration: u64,
     closing: bool,
+    /// Whether the journal has to be synced.
+    must_sync: bool,
     /// Whether the samples are to be flushed instead of journalled.
     bypasses: bool,
 }
@@ -81,10 +96,12 @@ impl Committer {
             journal,
             damaged_segments,
             catalog: None,
-            free_space_checked_at: None,
+            idle_rounds: 0,
             spare: SpareBuffer::default(),
             flood,
             durable_seq,
+            written_seq: durable_seq,
+            sync_due: None,
             rewrite_catalog,
         }
     }
@@ -96,7 +113,6 @@ impl Committer {
                 break;
             }
             self.remove_obsolete_segments();
-            self.check_free_space();
             if group.closing && self.try_finish() {
                 break;
             }
@@ -138,31 +154,40 @@ impl Committer {
 
             let now = Instant::now();
             let first_queued_at = state.journal.batch().since;
-            let due_at =
+            let write_due =
                 first_queued_at.map(|queued_at| queued_at + batch_interval(&shared, &state));
+            let due_at = write_due.into_iter().chain(self.sync_due).min();
             let is_ready = if state.closing {
                 Self::has_work_while_closing(&state)
             } else {
                 state.journal.is_urgent()
                     || state.journal.batch().size() >= full_batch_bytes(options, &state)
                     || due_at.is_some_and(|due_at| due_at <= now)
-                    || (due_at.is_none() && state.topics.has_pending())
+                    || (write_due.is_none() && self.has_work_without_records(&state))
             };
             if is_ready {
+                self.idle_rounds = 0;
                 return self.take_queued(&mut state);
             }
 
             let until = match due_at {
                 Some(due_at) if !state.closing => due_at,
-                // This bounds how long a full disk or an obsolete segment goes unnoticed.
-                _ => now + FREE_SPACE_INTERVAL,
+                _ => now + IDLE_BACKOFF.delay(self.idle_rounds),
             };
             let timed_out = shared.wake_commit.wait_until(&mut state, until).timed_out();
-            if timed_out && state.journal.is_empty() {
+            if !timed_out {
+                // A flush may have made segments obsolete.
+                self.idle_rounds = 0;
+            } else if state.journal.is_empty() {
+                self.idle_rounds = self.idle_rounds.saturating_add(1);
                 self.spare.shrink_soon();
                 return self.take_queued(&mut state);
             }
         }
+    }
+
+    fn has_work_without_records(&self, state: &EngineState) -> bool {
+        state.topics.has_pending() || (state.journal.wants_sync() && !self.journal.is_synced())
     }
 
     /// While closing, the seal and flush threads finish first. Until then there may be nothing to
@@ -174,8 +199,13 @@ impl Committer {
     fn take_queued(&mut self, state: &mut EngineState) -> GroupCommit {
         // The decision depends on the batch, so it precedes taking that.
         let bypasses = bypass::begin(&self.shared, state, &mut self.flood);
+        let must_sync = state.journal.wants_sync()
+            || state.closing
+            || state.journal.sync_interval.is_zero()
+            || self.sync_due.is_some_and(|due| due <= Instant::now());
         GroupCommit {
             bypasses,
+            must_sync,
             batch: state.journal.take(self.spare.take()),
             last_seq: state.journal.last_seq(),
             catalog_records: state.topics.take_pending(),
@@ -192,7 +222,7 @@ impl Committer {
         }
 
         let has_records = !group.batch.bytes.is_empty();
-        group.batch.complete(self.durable_seq);
+        group.batch.complete(self.written_seq);
         let records = group.batch.records();
         while let Err((path, error)) = self.write(group, &records) {
             let is_closing = self.refuse_writes(path, &error);
@@ -203,9 +233,13 @@ impl Committer {
         }
 
         if has_records {
-            self.durable_seq = group.batch.last_seq;
+            self.written_seq = group.batch.last_seq;
         }
-        self.acknowledge(group);
+        let is_durable = self.journal.is_synced();
+        if is_durable {
+            self.durable_seq = self.written_seq;
+        }
+        self.report_committed(group, is_durable);
         true
     }
 
@@ -237,7 +271,7 @@ impl Committer {
             return false;
         }
 
-        self.acknowledge(group);
+        self.report_committed(group, true);
         // IMPORTANT: the next segment may follow these samples only if no earlier segment exists,
         // which would seem to have lost them. It should follow them, since that is how a reader or
         // a copy with an older index notices what it lacks.
@@ -247,19 +281,29 @@ impl Committer {
                 tracing::warn!(%error, "an obsolete journal segment could not be removed yet")
             }
         }
+        self.written_seq = self.durable_seq;
         true
     }
 
-    fn acknowledge(&self, group: &GroupCommit) {
+    /// Tells the other threads of a commit, and acknowledges it if it `is_durable`.
+    fn report_committed(&mut self, group: &GroupCommit, is_durable: bool) {
         let mut state = self.shared.state.lock();
         state.journal.worker.succeed();
         state.journal.worker.complete(group.last_registration);
-        state.journal.committed(&group.batch);
+        state.journal.committed(&group.batch, group.last_seq);
         state.update_charge();
-        // Some seqs have no record: those of bulk loads.
-        self.shared.acknowledged.store(group.last_seq, Ordering::Release);
+        if is_durable {
+            self.sync_due = None;
+            // Some seqs have no record: those of bulk loads.
+            self.shared.acknowledged.store(group.last_seq, Ordering::Release);
+        } else if self.sync_due.is_none() {
+            self.sync_due = Some(sync::next_due(state.journal.sync_interval));
+        }
         state.subscribers.publish(group.last_seq);
         drop(state);
+        if is_durable {
+            self.shared.sync_listeners.notify();
+        }
         self.shared.progress.notify_all();
         self.shared.wake_seal.notify_one();
     }
@@ -271,10 +315,16 @@ impl Committer {
         self.write_catalog(&group.catalog_records)
             .map_err(|error| (catalog::path(&self.shared.dir), error))?;
 
-        if !records.is_empty() {
-            let began = Instant::now();
-            self.journal.commit(records, group.batch.first_seq, self.durable_seq)?;
-            self.shared.activity.count(activity::Work::JournalSync, began, records.len() as u64);
+        let has_to_sync = group.must_sync && !self.journal.is_synced();
+        if records.is_empty() && !has_to_sync {
+            return Ok(());
+        }
+
+        let began = Instant::now();
+        let bytes = self.journal.unsynced_bytes() + records.len();
+        self.journal.commit(records, group.batch.first_seq, self.durable_seq, group.must_sync)?;
+        if self.journal.is_synced() {
+            self.shared.activity.count(activity::Work::JournalSync, began, bytes as u64);
         }
         Ok(())
     }
@@ -335,34 +385,5 @@ impl Committer {
         if idle && let Err(error) = self.journal.remove_all(&mut self.damaged_segments) {
             tracing::warn!(%error, "an obsolete journal segment could not be removed yet");
         }
-    }
-
-    /// Refuses writes before the disk is really full, so that the index and compaction still have
-    /// space.
-    fn check_free_space(&mut self) {
-        let shared = self.shared.clone();
-        let reserve = shared.options.min_free_bytes;
-        let is_due = self
-            .free_space_checked_at
-            .is_none_or(|checked_at| checked_at.elapsed() >= FREE_SPACE_INTERVAL);
-        if reserve == 0 || !is_due {
-            return;
-        }
-        self.free_space_checked_at = Some(Instant::now());
-        // A file system that does not report its free space is no reason to stop recording.
-        let Ok(free) = shared.options.files.free_bytes(&shared.dir) else { return };
-
-        let mut state = shared.state.lock();
-        if free < reserve {
-            let refusal = Refusal::Full { path: shared.dir.clone(), free };
-            let had_space = state.journal.set_low_space(Some(refusal)).is_none();
-            if had_space {
-                tracing::error!(free, reserve, dir = %shared.dir.display(), "disk is full");
-            }
-        } else {
-            state.journal.set_low_space(None);
-        }
-        drop(state);
-        shared.progress.notify_all();
     }
 }

@@ -98,7 +98,7 @@ impl Subscriber {
     }
 }
 
-/// The feed's part of the engine state: subscribers, and events that are not on disk yet.
+/// The feed's part of the engine state: subscribers, and events that are not committed yet.
 #[derive(Debug, Default)]
 pub struct Subscribers {
     subscribers: Vec<Subscriber>,
@@ -133,9 +133,9 @@ impl Subscribers {
         }
     }
 
-    /// Sends the events that are on disk by now.
-    pub fn publish(&mut self, acknowledged: u64) {
-        let count = self.uncommitted.partition_point(|(seq, _)| *seq <= acknowledged);
+    /// Sends the events that are in the journal by now.
+    pub fn publish(&mut self, written: u64) {
+        let count = self.uncommitted.partition_point(|(seq, _)| *seq <= written);
         if count == 0 {
             return;
         }

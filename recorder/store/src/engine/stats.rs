@@ -52,7 +52,8 @@ pub struct TopicStats {
 impl Shared {
     /// Why the journal refuses the writes of clients now, if it does.
     pub fn refusal(&self) -> Option<StoreError> {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
+        self.check_free_space(&mut state);
         let refusal = state.journal.refusal(false);
         refusal.map(|refusal| refusal.error(self.options.min_free_bytes))
     }
@@ -71,7 +72,8 @@ impl Shared {
     }
 
     pub fn stats(&self) -> StoreStats {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
+        self.check_free_space(&mut state);
         let reserve = self.options.min_free_bytes;
         let refusal = state.journal.refusal(false).or(state.samples.worker.refusal());
         let refusal = refusal.or(state.flush.worker.refusal());

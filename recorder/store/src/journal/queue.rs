@@ -1,12 +1,12 @@
 //! Assigns the journal's sequence numbers (*seqs*), and collects records for the next group commit.
 //!
 //! Writers push records under the engine's lock. The commit thread takes them as one
-//! [`CommitBatch`], and writes it behind a *mark*, a record that says which seqs were on disk
+//! [`CommitBatch`], and writes it behind a *mark*, a record that says which seqs were written
 //! before. Under heavy load a batch of samples may *bypass* the journal: the seal thread then
 //! writes it straight to a sample file.
 
 use std::borrow::Cow;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
@@ -49,11 +49,11 @@ impl CommitBatch {
         self.bytes.len() + self.shared_bytes
     }
 
-    /// Adds the checksums of samples, and the mark with `durable`, the last seq on disk. A batch
-    /// that bypasses the journal needs neither.
-    pub fn complete(&mut self, durable: u64) {
+    /// Adds the checksums of samples, and the mark with `written`, the last seq in the journal. A
+    /// batch that bypasses the journal needs neither.
+    pub fn complete(&mut self, written: u64) {
         if !self.bytes.is_empty() {
-            self.bytes[..MARK].copy_from_slice(&mark(durable));
+            self.bytes[..MARK].copy_from_slice(&mark(written));
             add_sample_checksums(&mut self.bytes);
         }
     }
@@ -116,31 +116,44 @@ impl SpareBuffer {
 pub struct CommitQueue {
     /// The status of the commit thread. The requests to it are topic registrations.
     pub worker: WorkerStatus,
+    /// How long a commit that no thread waits for may stay unsynced.
+    pub sync_interval: Duration,
     last_seq: u64,
+    /// The last seq of the last group commit, whether or not that is synced.
+    written_seq: u64,
     batch: CommitBatch,
-    /// Bytes that are not on disk yet, including the batch that is being written.
+    /// Bytes that are not written yet, including the batch that is being written.
     backlog: usize,
     /// Bytes queued since the store was opened.
     total_bytes: u64,
     /// A thread waits for the next commit: do not wait for the interval.
     is_urgent: bool,
+    /// The next commit is synced, whatever the sync interval is.
+    wants_sync: bool,
     /// The last batch went to sample files instead of the journal.
     is_bypassed: bool,
     /// The seal thread may list samples up to this seq although the journal lacks them.
     left_to_files: u64,
     /// This is set while free space is below `StoreOptions::min_free_bytes`.
     low_space: Option<Refusal>,
+    /// When the free space was last checked, and `total_bytes` then.
+    pub space_checked: Option<(Instant, u64)>,
 }
 
 impl CommitQueue {
     /// An empty queue that assigns seqs from `last_seq + 1` on.
     pub fn after(last_seq: u64) -> Self {
-        Self { last_seq, ..Self::default() }
+        Self { last_seq, written_seq: last_seq, ..Self::default() }
     }
 
     /// The last seq that was assigned.
     pub fn last_seq(&self) -> u64 {
         self.last_seq
+    }
+
+    /// The last seq that readers of the journal can see.
+    pub fn written_seq(&self) -> u64 {
+        self.written_seq
     }
 
     /// Assigns `count` seqs and returns the first. The caller reserves them in the catalog.
@@ -209,7 +222,7 @@ impl CommitQueue {
         self.backlog > 0 && self.backlog + bytes > max_bytes
     }
 
-    /// Asks for the next commit to start without waiting for the interval.
+    /// Asks for the next commit to start without waiting for the interval, and to be synced.
     pub fn hurry(&mut self) {
         self.is_urgent = true;
     }
@@ -218,14 +231,26 @@ impl CommitQueue {
         self.is_urgent
     }
 
+    /// Asks for the next commit to be synced, but lets it wait for more records as usual.
+    pub fn request_sync(&mut self) {
+        self.wants_sync = true;
+    }
+
+    pub fn wants_sync(&self) -> bool {
+        self.wants_sync || self.is_urgent
+    }
+
     /// Hands the batch to the commit thread. The next one reuses the empty `buffer`.
     pub fn take(&mut self, buffer: Vec<u8>) -> CommitBatch {
         self.is_urgent = false;
+        self.wants_sync = false;
         std::mem::replace(&mut self.batch, CommitBatch { bytes: buffer, ..CommitBatch::default() })
     }
 
-    /// Removes a batch that is on disk from the backlog.
-    pub fn committed(&mut self, batch: &CommitBatch) {
+    /// Removes a batch that is written from the backlog. `last_seq` was the last one assigned when
+    /// it was taken.
+    pub fn committed(&mut self, batch: &CommitBatch, last_seq: u64) {
+        self.written_seq = last_seq;
         // The backlog has never counted the mark.
         self.backlog -= batch.size().saturating_sub(MARK);
         if self.is_bypassed {

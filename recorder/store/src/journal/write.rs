@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use tidewire_log::CommitWriter;
 use tidewire_log::files::if_exists;
+use tidewire_log::sync::MAX_UNSYNCED_BYTES;
 
 use super::segment::{self, JOURNAL_MAGIC, SegmentFile};
 use crate::files::Files;
@@ -25,6 +26,10 @@ pub struct JournalWriter {
     open: Option<CommitWriter>,
     /// All segments, the oldest first.
     segments: VecDeque<SegmentFile>,
+    /// The records since the last sync. If the next one fails, they have to be written again.
+    unsynced: Vec<u8>,
+    /// The seq of the first of them.
+    first_unsynced_seq: u64,
     /// Whether [`Self::remove_all`] has removed segments that a crash could bring back.
     has_unsynced_removals: bool,
 }
@@ -45,38 +50,72 @@ impl JournalWriter {
             segment_bytes,
             open: None,
             segments: segments.into(),
+            unsynced: Vec::new(),
+            first_unsynced_seq: 0,
             has_unsynced_removals: false,
         }
     }
 
-    /// Makes a batch of records durable. `first_seq` is the batch's first seq, and `durable` the
-    /// last seq on disk. After an error nothing of the batch counts, and the caller has to try the
-    /// same batch again.
+    /// Appends a batch of records, which may be empty. `first_seq` is the batch's first seq, and
+    /// `durable` the last seq on disk. The journal is synced if it `must_sync`, and where that is
+    /// due anyway: see [`Self::is_synced`]. After an error nothing of the batch counts, and the
+    /// caller has to try the same batch again.
     ///
-    /// The retry goes to a new segment, whose header makes readers ignore whatever the old one has
-    /// beyond `durable`. That covers a rollback that failed too.
+    /// The retry writes all records beyond `durable` to a new segment, whose header makes readers
+    /// ignore whatever the old one has of them. That covers a rollback that failed too.
     pub fn commit(
         &mut self,
         batch: &[u8],
         first_seq: u64,
         durable: u64,
+        must_sync: bool,
     ) -> Result<(), (PathBuf, io::Error)> {
-        // The segment is put back only after a commit to it has succeeded.
-        if let Some(open) = self.open.take()
-            && open.size() < self.segment_bytes
-        {
-            let committed = open.commit(&*self.files, batch, self.fsync);
-            self.open = Some(committed.map_err(|error| (self.last_path(), error))?);
-            return Ok(());
+        if self.unsynced.is_empty() {
+            self.first_unsynced_seq = first_seq;
         }
 
+        // The segment is put back only after a commit to it has succeeded.
+        let Some(open) = self.open.take().filter(|open| open.size() < self.segment_bytes) else {
+            return self.begin_segment(batch, durable);
+        };
+
+        // IMPORTANT: a full segment is synced now, since later syncs cover only the next one.
+        let is_full = open.size() + batch.len() as u64 >= self.segment_bytes;
+        let has_much = self.unsynced.len() + batch.len() >= MAX_UNSYNCED_BYTES;
+        let syncs = must_sync || is_full || has_much;
+        let committed = open.commit(&*self.files, batch, syncs && self.fsync);
+        self.open = Some(committed.map_err(|error| (self.last_path(), error))?);
+        if syncs {
+            self.unsynced.clear();
+        } else {
+            self.unsynced.extend_from_slice(batch);
+        }
+        Ok(())
+    }
+
+    /// Writes the unsynced records and `batch` to a new segment. That is synced at once, so that a
+    /// power cut leaves no segment with a damaged header.
+    fn begin_segment(&mut self, batch: &[u8], durable: u64) -> Result<(), (PathBuf, io::Error)> {
+        let records =
+            if self.unsynced.is_empty() { batch } else { &[&self.unsynced, batch].concat() };
+        let first_seq = self.first_unsynced_seq;
         let path = segment::path(&self.dir, first_seq);
         let header = segment::header(JOURNAL_MAGIC, first_seq, durable);
         let committed = CommitWriter::create(&*self.files, path.clone(), &header)
-            .and_then(|open| open.commit(&*self.files, batch, self.fsync));
+            .and_then(|open| open.commit(&*self.files, records, self.fsync));
         self.open = Some(committed.map_err(|error| (path.clone(), error))?);
         self.segments.push_back(SegmentFile { first_seq, path });
+        self.unsynced.clear();
         Ok(())
+    }
+
+    /// Whether all commits are durable.
+    pub fn is_synced(&self) -> bool {
+        self.unsynced.is_empty()
+    }
+
+    pub fn unsynced_bytes(&self) -> usize {
+        self.unsynced.len()
     }
 
     fn last_path(&self) -> PathBuf {
@@ -120,6 +159,7 @@ impl JournalWriter {
     /// Removes every segment, once all records are in files.
     pub fn remove_all(&mut self, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
         self.open = None;
+        self.unsynced.clear();
         while let Some(segment) = self.segments.front() {
             retire(&*self.files, &segment.path, damaged)?;
             self.has_unsynced_removals = true;

@@ -34,6 +34,10 @@ impl RecorderWorker {
         // The line of an open snapshot precedes its samples, so that they are found after a crash.
         self.list_snapshots();
         let has_written = self.write_snapshot_piece()?;
+        if has_written {
+            // The seconds around a trigger do not wait for the sync interval.
+            self.store.sync_soon();
+        }
 
         if let Some(buffer) = &mut self.snapshot_buffer
             && let Some(snapshot) = buffer.take_written()
@@ -42,6 +46,7 @@ impl RecorderWorker {
             self.write_rows()?;
             tracing::debug!(id = snapshot.id, samples = snapshot.samples(), "wrote a snapshot");
             self.snapshot_lister.add(snapshot, self.store.last_seq());
+            self.store.sync_soon();
         }
         Ok(has_written)
     }

@@ -73,6 +73,9 @@ impl RecorderWorker {
         };
 
         let taken = topic.drain(cutoff_ns, &mut self.ros, self.durability.as_ref(), &mut append)?;
+        if taken > 0 && tidewire_log::sync::is_urgent_type(&topic.stats.type_name) {
+            self.store.sync_soon();
+        }
         topic.source_clocks.report_late_rows(&self.store, &topic.table);
         Ok(taken)
     }

@@ -168,7 +168,7 @@ impl Compactor {
         volumes: &Volumes,
     ) -> Result<Option<Vec<Arc<RowFile>>>, StoreError> {
         // Row files are merged as streams, so memory does not limit their size.
-        let max_bytes = u64::MAX;
+        let max_bytes = self.shared.space_for_merge();
         let entries: Vec<Entry> =
             files.iter().map(|file| self.picker_entry(volumes, file.entry)).collect();
         let shortlisted = shortlist(&entries, volumes, max_bytes, self.threshold);
@@ -242,8 +242,9 @@ impl Compactor {
 
         let entries: Vec<Entry> =
             listed.iter().map(|entry| self.picker_entry(&volumes, *entry)).collect();
-        let max_bytes =
-            MAX_SAMPLE_FILE_BYTES.min(tidewire_memory::budget() as u64 / BUDGET_FRACTION);
+        let max_bytes = MAX_SAMPLE_FILE_BYTES
+            .min(tidewire_memory::budget() as u64 / BUDGET_FRACTION)
+            .min(self.shared.space_for_merge());
         let mut files = Vec::new();
         for position in shortlist(&entries, &volumes, max_bytes, self.threshold) {
             if let Ok(file) = SampleFile::open(&self.shared.dir, listed[position], false) {
