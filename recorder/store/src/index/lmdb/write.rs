@@ -68,12 +68,19 @@ impl EnvWriter {
     /// it is mapped.
     pub fn open(dir: &Path, map_bytes: usize) -> Result<Self, StoreError> {
         let data = dir.join(DATA);
-        if fs::metadata(&data).map_err(StoreError::io(&data, "open"))?.len() > 0 {
+        let is_new = fs::metadata(&data).map_err(StoreError::io(&data, "open"))?.len() == 0;
+        if !is_new {
             read::check(dir)?;
         }
 
         let open = open_env(dir, map_bytes)
             .map_err(StoreError::lmdb(dir, "cannot open the LMDB environment"))?;
+        if is_new {
+            // LMDB does not sync its first pages. Without them a power cut would leave data files
+            // beside an empty index, as in an incomplete copy.
+            let (env, _) = &open;
+            env.force_sync().map_err(StoreError::lmdb(dir, "cannot sync the LMDB environment"))?;
+        }
         Ok(Self { open: Some(open), map_bytes, dir: dir.to_owned() })
     }
 
