@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidewire_bus::origin::Origin;
@@ -84,6 +85,11 @@ fn record_round(
     let mut indexes = saved_indexes.clone();
     let mut has_more = false;
     for feed in context.store.feeds().iter().filter(|feed| !feed.is_upload()) {
+        let was_recorded = feed.is_recorded.swap(true, Ordering::Relaxed);
+        if !was_recorded {
+            // Its first entries have not asked for a sync.
+            context.store.sync_timer.hurry();
+        }
         let index = indexes.entry(feed.key.clone()).or_default();
         let RecordingCursor { cursor, may_repeat } = cursors
             .entry(feed.key.clone())

@@ -23,9 +23,6 @@ use crate::log::memory::MemoryLog;
 use crate::log::peer::PeerState;
 use crate::loss::Loss;
 
-/// This much stays free on the disk, or a tenth of a small one.
-const MIN_FREE_BYTES: u64 = 256 << 20;
-
 /// The limit on the backlog of a feed in memory, at a site that sends it and at one that only
 /// publishes it.
 const MAX_SENT_BACKLOG_BYTES: usize = 8 << 20;
@@ -234,10 +231,7 @@ fn is_short_of_space(context: &BridgeContext, folder: &LogFolder) -> bool {
         }
     }
 
-    let Ok(disk) = rustix::fs::statvfs(&folder.dir) else { return false };
-    let free_bytes = disk.f_bavail * disk.f_frsize;
-    let total_bytes = disk.f_blocks * disk.f_frsize;
-    free_bytes < MIN_FREE_BYTES.min(total_bytes / 10)
+    tidewire_log::disk::is_full_for_undelivered(&folder.dir)
 }
 
 /// The largest number of entries that one consumer lacks.

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use tidewire_bus::now_ns;
 use tidewire_idl::{Guid, Sample};
+use tidewire_log::sync::{SyncTimer, is_urgent_type};
 
 use super::checkpoint::{Checkpoint, WriterProgress};
 use super::disk::cursor::DiskCursor;
@@ -33,8 +34,9 @@ use crate::forwarding::TopicRule;
 use crate::loss::Loss;
 use crate::signal::Signal;
 
-/// How long the last segment of a log stays after all consumers have it.
-const LINGER_NS: i64 = 60_000_000_000;
+/// How long the last segment of a log stays after all consumers have it. Replacing it takes several
+/// syncs for each feed.
+const LINGER_NS: i64 = 3_600_000_000_000;
 
 /// The numbers of a log on disk jump at least this far at each start.
 const RESTART_GAP: u64 = 1 << 32;
@@ -56,7 +58,7 @@ const WRITERS_FILE: &str = "writers.json";
 /// Where a feed keeps its log.
 pub enum FeedStorage<'a> {
     Memory(Arc<HistoryBudget>),
-    Disk { dir: &'a Path, segment_bytes: u64 },
+    Disk { dir: &'a Path, segment_bytes: u64, timer: Arc<SyncTimer> },
 }
 
 /// What this site does with a feed.
@@ -105,6 +107,8 @@ pub struct Feed {
 
     /// Whether a program at this site reads its topic.
     pub has_reader: AtomicBool,
+    /// Whether the bridge's recording reads it, which waits for each sync.
+    pub is_recorded: AtomicBool,
     /// How many connected sites want it now.
     pub demand: AtomicUsize,
     /// For each connected site, the index of the first live sample that it has not confirmed.
@@ -129,7 +133,7 @@ impl Feed {
         let mut writers = WriterList::default();
         let (dir, log) = match storage {
             FeedStorage::Memory(budget) => (None, Log::Memory(MemoryLog::new(budget))),
-            FeedStorage::Disk { dir, segment_bytes } => {
+            FeedStorage::Disk { dir, segment_bytes, timer } => {
                 create_folder(dir, &meta)?;
                 checkpoint = load(&dir.join(CHECKPOINT_FILE))?.unwrap_or_default();
                 writers = load(&dir.join(WRITERS_FILE))?.unwrap_or_default();
@@ -137,7 +141,7 @@ impl Feed {
                 let mut on_recovered = |entry: &LogEntry| {
                     add_to_checkpoint(&mut checkpoint, entry, &meta, treatment.is_own)
                 };
-                let log = DiskLog::open(dir, segment_bytes, until, &mut on_recovered)?;
+                let log = DiskLog::open(dir, segment_bytes, timer, until, &mut on_recovered)?;
                 (Some(dir.to_owned()), Log::Disk(log))
             }
         };
@@ -166,6 +170,7 @@ impl Feed {
             writers_changed: Mutex::new(Instant::now()),
             has_unsaved_writers: AtomicBool::new(false),
             has_reader: AtomicBool::new(false),
+            is_recorded: AtomicBool::new(false),
             demand: AtomicUsize::new(0),
             live_positions: Mutex::default(),
             thinned: AtomicU64::new(0),
@@ -235,8 +240,22 @@ impl Feed {
         drop(checkpoint);
         if entries.len() < offered {
             self.events.raise();
+            if let Log::Disk(log) = &self.log
+                && self.is_sync_urgent()
+            {
+                log.hurry_sync();
+            }
         }
         outcome
+    }
+
+    /// Whether its samples report a fault, or their site waits until they are on disk here: it has
+    /// little room for them in memory, or sends only a few chunks of an upload at a time.
+    fn is_sync_urgent(&self) -> bool {
+        let is_awaited =
+            !self.is_own && (self.meta.source == FeedSource::Memory || self.is_upload());
+        let is_recorded = self.is_recorded.load(Ordering::Relaxed);
+        is_awaited || is_recorded || is_urgent_type(&self.meta.topic.type_name)
     }
 
     /// Registers a cell in which a link keeps the index of the first live sample that its site has
@@ -433,6 +452,12 @@ impl Feed {
         history.prune(&self.meta.topic, &self.writers());
         Ok(history.into_samples())
     }
+}
+
+/// The index up to which the checkpoint in a feed's folder reaches.
+pub fn saved_until(dir: &Path) -> Result<u64, Error> {
+    let checkpoint: Option<Checkpoint> = load(&dir.join(CHECKPOINT_FILE))?;
+    Ok(checkpoint.map_or(0, |checkpoint| checkpoint.until))
 }
 
 /// Durably creates a feed's folder with its description, unless that exists.

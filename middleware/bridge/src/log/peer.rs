@@ -5,7 +5,7 @@
 //! keep the names that are in those files and on the wire.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
@@ -18,10 +18,14 @@ use crate::filter::Filter;
 /// clocks.
 pub const REVISION: u32 = 1;
 
-// The time of the last response and the clock offset change all the time. They are saved only when
-// they change by these steps.
-const SAVED_HEARD_STEP_NS: i64 = 60_000_000_000;
-const SAVED_CLOCK_STEP_NS: i64 = 100_000_000;
+/// The positions and the clock of a peer change all the time, and are saved only this often. After a
+/// crash the samples of that time are sent again, and the peer drops them.
+const SAVE_INTERVAL: Duration = Duration::from_secs(15);
+
+// The time of the last response and the clock offset are worth a write only if they change by these
+// steps.
+const SAVED_HEARD_STEP_NS: u64 = 3_600_000_000_000;
+const SAVED_CLOCK_STEP_NS: u64 = 100_000_000;
 
 /// What a site announces in the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,12 +80,48 @@ pub struct PeerState {
     routes_generation: usize,
 }
 
+/// The state of each peer, by the name of its site.
+pub type Peers = BTreeMap<String, PeerState>;
+
+/// The peers as they were last saved.
+pub struct SavedPeers {
+    peers: Peers,
+    saved_at: Instant,
+}
+
+impl SavedPeers {
+    pub fn new(peers: Peers) -> Self {
+        Self { peers, saved_at: Instant::now() }
+    }
+
+    /// Whether saving `peers` would change nothing.
+    pub fn has_all_of(&self, peers: &Peers) -> bool {
+        !self.differs(peers, |saved, peer| saved.has_progressed(peer) || saved.heard != peer.heard)
+    }
+
+    /// Whether `peers` have changed enough to be worth a write.
+    pub fn is_due(&self, peers: &Peers) -> bool {
+        let may_save_progress = self.saved_at.elapsed() >= SAVE_INTERVAL;
+        self.differs(peers, |saved, peer| may_save_progress && saved.has_progressed(peer))
+    }
+
+    /// Whether the sites or their subscriptions have changed, or a peer that `has_changed`.
+    fn differs(&self, peers: &Peers, has_changed: impl Fn(&PeerState, &PeerState) -> bool) -> bool {
+        let mut pairs = self.peers.values().zip(peers.values());
+        !self.peers.keys().eq(peers.keys())
+            || pairs.any(|(saved, peer)| {
+                saved.subscription != peer.subscription || has_changed(saved, peer)
+            })
+    }
+}
+
 impl PeerState {
-    /// The part that is worth a disk write when it changes.
-    pub fn saved_part<'a>((site, peer): (&'a String, &'a Self)) -> impl PartialEq + 'a {
-        let heard = peer.heard.map(|ns| ns / SAVED_HEARD_STEP_NS);
-        let clock_offset = peer.clock_offset / SAVED_CLOCK_STEP_NS;
-        (site, &peer.subscription, &peer.delivered, heard, clock_offset)
+    /// Whether a `later` state has other positions, or quite other times.
+    fn has_progressed(&self, later: &Self) -> bool {
+        let heard_step = self.heard.unwrap_or(0).abs_diff(later.heard.unwrap_or(0));
+        self.delivered != later.delivered
+            || heard_step >= SAVED_HEARD_STEP_NS
+            || self.clock_offset.abs_diff(later.clock_offset) >= SAVED_CLOCK_STEP_NS
     }
 
     pub fn has_connected(&self) -> bool {
@@ -172,6 +212,23 @@ impl PeerState {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_new_site_is_saved_at_once_progress_later_and_an_idle_link_not() {
+        let office = PeerState { heard: Some(1), ..PeerState::default() };
+        let mut peers = Peers::from([("office".to_owned(), office)]);
+        assert!(SavedPeers::new(Peers::new()).is_due(&peers));
+
+        let mut saved = SavedPeers::new(peers.clone());
+        saved.saved_at -= SAVE_INTERVAL;
+        peers.get_mut("office").unwrap().heard = Some(600_000_000_000);
+        assert!(!saved.is_due(&peers) && !saved.has_all_of(&peers));
+
+        peers.get_mut("office").unwrap().delivered_mut("feed").add(0..5);
+        assert!(saved.is_due(&peers));
+        saved.saved_at += 100 * SAVE_INTERVAL;
+        assert!(!saved.is_due(&peers));
+    }
 
     #[test]
     fn a_clock_is_corrected_only_as_far_as_it_must_be_wrong() {

@@ -6,20 +6,22 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
-use tidewire_bus::now_ns;
+use tidewire_bus::{Waker, now_ns};
+use tidewire_log::sync::SyncTimer;
 
 use super::disk::folder::LogFolder;
+use super::disk::journal::{self, SharedJournal};
 use super::disk::{load, save};
-use super::feed::{Feed, FeedStorage, FeedTreatment};
+use super::feed::{self, Feed, FeedStorage, FeedTreatment};
 use super::memory::HistoryBudget;
-use super::peer::{PeerState, Subscription};
-use super::random_id;
+use super::peer::{PeerState, Peers, SavedPeers, Subscription};
 use super::ranges::Ranges;
 use super::topic::{FeedMeta, FeedSource, UPLOADS};
+use super::{Log, random_id};
 use crate::forwarding::TopicRule;
 use crate::loss::Loss;
 use crate::signal::Signal;
@@ -50,19 +52,24 @@ pub struct LogStore {
     routes: Arc<Routes>,
     /// `None` if the log is in memory.
     pub folder: Option<LogFolder>,
+    /// `None` if the log is in memory.
+    journal: Option<Mutex<SharedJournal>>,
+    /// Says when [`Self::sync`] is due.
+    pub sync_timer: Arc<SyncTimer>,
     history_budget: Arc<HistoryBudget>,
     /// The feeds in the order of their creation. None is removed while the bridge runs.
     feeds: RwLock<Vec<Arc<Feed>>>,
     /// The state of each peer, by the name of its site.
-    pub peers: Mutex<BTreeMap<String, PeerState>>,
+    pub peers: Mutex<Peers>,
     /// `peers` as last saved.
-    saved_peers: Mutex<Option<BTreeMap<String, PeerState>>>,
+    saved_peers: Mutex<Option<SavedPeers>>,
     /// The index up to which the recording has each feed.
     pub recorded: Mutex<BTreeMap<String, u64>>,
     /// How often a site was forgotten.
     pub forgotten: AtomicU64,
     /// Raised when a feed is created or grows, or a site responds.
     pub events: Signal,
+    new_feed_waker: OnceLock<Waker>,
 }
 
 impl LogStore {
@@ -72,12 +79,16 @@ impl LogStore {
         routes: Arc<Routes>,
     ) -> Result<Self, Error> {
         let folder = options.log_dir().map(|dir| LogFolder::open(dir, &bridge.site)).transpose()?;
+        let journal_bytes = segment_bytes(options) / 2;
+        let journal = options.log_dir().map(|dir| SharedJournal::new(dir, journal_bytes).into());
         let store = Self {
             site: bridge.site.clone(),
             id: folder.as_ref().map_or_else(random_id, |folder| folder.id),
             options: options.clone(),
             routes,
             folder,
+            journal,
+            sync_timer: Arc::default(),
             history_budget: HistoryBudget::of_mib(bridge.history_mib),
             feeds: RwLock::default(),
             peers: Mutex::default(),
@@ -85,6 +96,7 @@ impl LogStore {
             saved_peers: Mutex::default(),
             forgotten: AtomicU64::new(0),
             events: Signal::default(),
+            new_feed_waker: OnceLock::new(),
         };
         if let Some(folder) = &store.folder {
             store.recover(folder)?;
@@ -103,6 +115,7 @@ impl LogStore {
     fn recover(&self, folder: &LogFolder) -> Result<(), Error> {
         *self.peers.lock() = load(&folder.dir.join(PEERS_FILE))?.unwrap_or_default();
         *self.recorded.lock() = load(&folder.dir.join(RECORDED_FILE))?.unwrap_or_default();
+        journal::replay(folder, feed::saved_until)?;
         for meta in folder.feeds()? {
             self.open_feed(meta)?;
         }
@@ -202,11 +215,11 @@ impl LogStore {
 
         let dir = self.folder.as_ref().map(|folder| folder.feed_dir(&key));
         let storage = match &dir {
-            Some(dir) => {
-                let share =
-                    self.options.max_size.map_or(u64::MAX, |max| max / MIN_SEGMENTS_PER_LIMIT);
-                FeedStorage::Disk { dir, segment_bytes: share.min(SEGMENT_BYTES) }
-            }
+            Some(dir) => FeedStorage::Disk {
+                dir,
+                segment_bytes: segment_bytes(&self.options),
+                timer: self.sync_timer.clone(),
+            },
             None => FeedStorage::Memory(self.history_budget.clone()),
         };
         let treatment = self.treatment_of(&meta);
@@ -215,7 +228,15 @@ impl LogStore {
 
         RwLockUpgradableReadGuard::upgrade(feeds).push(feed.clone());
         self.events.raise();
+        if let Some(waker) = self.new_feed_waker.get() {
+            waker.wake();
+        }
         Ok(feed)
+    }
+
+    /// Has each new feed wake the thread that waits on the bus, which starts the outlets.
+    pub fn wake_on_new_feed(&self, waker: Waker) {
+        self.new_feed_waker.get_or_init(|| waker);
     }
 
     /// Decides what this site does with a feed: one of uploads, one of its own, or one of another
@@ -343,22 +364,68 @@ impl LogStore {
         Ok(())
     }
 
-    /// Saves the state of the peers, if it has changed enough to be worth a write.
+    /// Saves the state of the peers, if it has changed.
     pub fn save_peers(&self) -> Result<(), Error> {
+        self.save_peers_if(|saved, peers| !saved.has_all_of(peers))
+    }
+
+    /// Saves the state of the peers, if it has changed enough to be worth a write.
+    pub fn save_peers_if_due(&self) -> Result<(), Error> {
+        self.save_peers_if(SavedPeers::is_due)
+    }
+
+    fn save_peers_if(&self, is_needed: impl Fn(&SavedPeers, &Peers) -> bool) -> Result<(), Error> {
         let Some(dir) = self.dir() else { return Ok(()) };
         let peers = self.peers.lock().clone();
         let mut saved_peers = self.saved_peers.lock();
-        let is_unchanged = saved_peers.as_ref().is_some_and(|saved_peers| {
-            saved_peers
-                .iter()
-                .map(PeerState::saved_part)
-                .eq(peers.iter().map(PeerState::saved_part))
-        });
-        if !is_unchanged {
+        if saved_peers.as_ref().is_none_or(|saved| is_needed(saved, &peers)) {
             save(&dir.join(PEERS_FILE), &peers)?;
-            *saved_peers = Some(peers);
+            *saved_peers = Some(SavedPeers::new(peers));
         }
         Ok(())
+    }
+
+    /// Makes all earlier appends of all feeds durable.
+    pub fn sync(&self) -> Result<(), Error> {
+        let Some(journal) = &self.journal else { return Ok(()) };
+        let mut journal = journal.lock();
+        let feeds = self.feeds();
+        let mut records = Vec::new();
+        let mut copied = Vec::new();
+        for feed in &feeds {
+            if let Log::Disk(log) = &feed.log
+                && let Some(copy) = log.sync_or_copy()?
+            {
+                copy.encode(&feed.key, &mut records);
+                copied.push((log, copy.until));
+            }
+        }
+        if records.is_empty() {
+            return Ok(());
+        }
+
+        if let Err(error) = journal.commit(&records) {
+            tracing::debug!(%error, "the feeds are synced one by one, and the journal begins anew");
+            self.sync_each_feed()?;
+            journal.rewind();
+        }
+        for (log, until) in copied {
+            log.confirm_synced(until);
+        }
+        Ok(())
+    }
+
+    fn sync_each_feed(&self) -> Result<(), Error> {
+        self.feeds().iter().try_for_each(|feed| feed.log.sync())
+    }
+
+    /// Leaves everything in the feeds' own files, when the bridge has stopped.
+    pub fn close(&self) -> Result<(), Error> {
+        if let Some(journal) = &self.journal {
+            self.sync_each_feed()?;
+            journal.lock().remove()?;
+        }
+        self.save_peers()
     }
 
     /// Drops the state of the sites that the operator has asked to forget.
@@ -386,6 +453,11 @@ impl LogStore {
             }
         }
     }
+}
+
+fn segment_bytes(options: &Options) -> u64 {
+    let share = options.max_size.map_or(u64::MAX, |max| max / MIN_SEGMENTS_PER_LIMIT);
+    share.min(SEGMENT_BYTES)
 }
 
 /// Makes a site lack a feed's history again, but not the samples that the history has replaced.

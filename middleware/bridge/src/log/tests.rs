@@ -9,6 +9,7 @@ use tidewire_idl::{Guid, InstanceState};
 use tidewire_qos::Qos;
 
 use super::Cursor;
+use super::disk::segments::segment_files;
 use super::entry::LogEntry;
 use super::feed::{Feed, FeedStorage, FeedTreatment};
 use super::memory::HistoryBudget;
@@ -61,8 +62,8 @@ fn of_writer(writer: u8, number: u64) -> LogEntry {
 
 /// Opens a feed on disk, each segment of which takes ten entries of [`add`].
 fn open(dir: &Path, qos: Qos) -> Feed {
-    Feed::open(meta(qos), FeedTreatment::default(), FeedStorage::Disk { dir, segment_bytes: 1500 })
-        .unwrap()
+    let storage = FeedStorage::Disk { dir, segment_bytes: 1500, timer: Arc::default() };
+    Feed::open(meta(qos), FeedTreatment::default(), storage).unwrap()
 }
 
 /// Receives entries of three instances in turn, each in a frame of its own.
@@ -322,4 +323,48 @@ fn samples_with_unknown_keys_do_not_replace_each_other() {
     feed.append_received(entries).unwrap();
     feed.remove_segments(5, true, true).unwrap();
     assert_eq!(feed.history(5).unwrap().len(), 5);
+}
+
+/// Opens a store with one feed of this site, whose first entry is in its own file on disk. The next
+/// two are on disk only as copies in the journal.
+fn store_with_copies(dir: &Path) -> (LogStore, Arc<Feed>) {
+    let store = self::store("mine", &Options::new(dir)).unwrap();
+    let feed = store.open_feed(meta(Qos::reliable())).unwrap();
+    for number in 0..3 {
+        add(&feed, [number]);
+        assert_eq!(feed.log.first_unsynced(), number);
+        store.sync().unwrap();
+        assert_eq!(feed.log.first_unsynced(), number + 1);
+    }
+    (store, feed)
+}
+
+#[test]
+fn the_journal_restores_what_a_power_cut_takes_from_a_quiet_feed() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, feed) = store_with_copies(dir.path());
+    let segment = segment_files(feed.dir.as_ref().unwrap()).path(0);
+    let whole = std::fs::read(&segment).unwrap();
+    drop((store, feed));
+    tidewire_log::truncate(&segment, whole.len() as u64 / 2).unwrap();
+
+    let store = self::store("mine", &Options::new(dir.path())).unwrap();
+
+    assert_eq!(store.feeds()[0].log.indexes(), 0..3);
+    assert_eq!(std::fs::read(&segment).unwrap(), whole);
+}
+
+#[test]
+fn the_journal_leaves_segments_alone_that_a_checkpoint_covers() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, feed) = store_with_copies(dir.path());
+    feed.save_checkpoint(3).unwrap();
+    let segment = segment_files(feed.dir.as_ref().unwrap()).path(0);
+    drop((store, feed));
+    // A compaction has kept nothing of it.
+    tidewire_log::truncate(&segment, 0).unwrap();
+
+    let store = self::store("mine", &Options::new(dir.path())).unwrap();
+
+    assert_eq!(store.feeds()[0].log.size(), 0);
 }

@@ -1,25 +1,20 @@
 //! A bridge's status: which site lags by how much, since when, and why.
 //!
-//! This file has the public report. A bridge with a log on disk also writes it to a file, which
+//! This file has the public report. A bridge with a log on disk also writes it to a `file`, which
 //! other processes read. `collect` computes it.
 
 pub(crate) mod collect;
+pub(crate) mod file;
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io::Write;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use tidewire_log::output;
 
 use crate::Error;
+use crate::log::disk::MANIFEST;
 use crate::log::disk::folder::{FORGET, is_in_use};
-use crate::log::disk::{MANIFEST, load};
-
-const STATUS_FILE: &str = "status.json";
-
-/// The file is padded to a multiple of this.
-const PADDING_BYTES: usize = 8 << 10;
 
 /// A bridge's status. Times are ns since 1970.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -124,7 +119,14 @@ pub struct Dropped {
 }
 
 impl Status {
-    /// The status of the bridge with this folder, or its last one if it is not running.
+    /// This status without the times and rates that change even on an idle link.
+    #[doc(hidden)]
+    pub fn news(&self) -> Self {
+        file::news(self)
+    }
+
+    /// The status of the bridge with this folder, or its last one if it is not running. An idle
+    /// bridge takes up to half a second to answer.
     ///
     /// # Errors
     /// It is no folder of a bridge, or cannot be read.
@@ -135,14 +137,9 @@ impl Status {
             return Err(Error::folder(dir, what));
         }
 
-        let last = match load(&dir.join(STATUS_FILE)) {
-            Ok(last) => last.unwrap_or_default(),
-            // The file is never synced, so after a power cut it may be empty.
-            Err(Error::Folder { .. }) => Self::default(),
-            Err(error) => return Err(error),
-        };
-
-        let mut status = Self { running: is_in_use(dir), ..last };
+        let running = is_in_use(dir);
+        let last = if running { file::read_current(dir)? } else { file::read_last(dir)? };
+        let mut status = Self { running, ..last };
         if !status.running {
             for site in &mut status.sites {
                 site.joined = false;
@@ -151,24 +148,6 @@ impl Status {
             }
         }
         Ok(status)
-    }
-
-    /// Replaces the status file: atomically if there is space for that, and else in place.
-    pub(crate) fn write(&self, dir: &Path) -> std::io::Result<()> {
-        let mut bytes = serde_json::to_vec(self)?;
-        // The padding lets a longer status be written in place when the disk is full.
-        bytes.resize(bytes.len().next_multiple_of(PADDING_BYTES), b' ');
-
-        let path = dir.join(STATUS_FILE);
-        let temp = dir.join("status.tmp");
-        let replaced = fs::write(&temp, &bytes).and_then(|()| fs::rename(temp, &path));
-        if replaced.is_ok() {
-            return Ok(());
-        }
-
-        let mut file = fs::File::options().write(true).open(&path)?;
-        file.write_all(&bytes)?;
-        file.set_len(bytes.len() as u64)
     }
 }
 
@@ -186,8 +165,8 @@ pub fn forget(dir: &Path, site: &str) -> Result<(), Error> {
         Some(_) => {
             // Only the bridge may change its state, so this leaves a marker file for it.
             let markers = dir.join(FORGET);
-            fs::create_dir_all(&markers)
-                .and_then(|()| fs::write(markers.join(site), ""))
+            output::create_dir_all(&markers)
+                .and_then(|()| output::write(&markers.join(site), ""))
                 .map_err(Error::io("write", &markers))
         }
         None => {

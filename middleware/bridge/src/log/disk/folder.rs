@@ -4,6 +4,7 @@
 //! bridge.json    the manifest: the format, the site, and the id of this log
 //! feeds/KEY/     the description and the segments of each feed
 //! forget/SITE    the operator's request to drop the backlog of a site
+//! journal        copies of the latest frames of quiet feeds, while the bridge runs
 //! reserve        disk space that is given up when the disk is full
 //! ```
 //!
@@ -14,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidewire_log::files::{OsFiles, make_root};
 use tidewire_log::{FolderLock, LockError};
 
 use super::{FEED_FILE, MANIFEST, RESERVE, load, save};
@@ -57,7 +59,7 @@ impl LogFolder {
     /// Opens or creates the log of a site, and locks it.
     pub fn open(dir: &Path, site: &str) -> Result<Self, Error> {
         let manifest_path = dir.join(MANIFEST);
-        fs::create_dir_all(dir).map_err(Error::io("make", dir))?;
+        make_root(&OsFiles, dir).map_err(Error::io("make", dir))?;
         let is_log = manifest_path.exists() || dir.join(FEEDS).is_dir();
         if !is_log && has_foreign_files(dir)? {
             let what = "it has other files: give the bridge's log a folder of its own";
@@ -83,7 +85,7 @@ impl LogFolder {
         }
 
         let feeds = dir.join(FEEDS);
-        fs::create_dir_all(&feeds).map_err(Error::io("make", &feeds))?;
+        make_root(&OsFiles, &feeds).map_err(Error::io("make", &feeds))?;
         Ok(Self { dir: dir.to_owned(), id: manifest.id, _lock: lock })
     }
 

@@ -1,12 +1,14 @@
 //! A log on disk.
 //!
 //! The `folder` has the `segments` of each feed. They consist of `frame`s, which a `cursor` reads
-//! from the file or from the `tail` in memory. All other state is in small JSON files that are
+//! from the file or from the `tail` in memory. Quiet feeds share the syncs of one `journal`.
+//! All other state is in small JSON files that are
 //! replaced whole, by [`save`] and [`load`].
 
 pub mod cursor;
 pub mod folder;
 mod frame;
+pub mod journal;
 pub mod segments;
 mod tail;
 

@@ -4,7 +4,8 @@
 //! in checksummed *frames* to the last one, the *active* segment. Space is freed at the front, by
 //! whole segments: they are removed, or *compacted* into one that has only what late joiners get.
 //!
-//! An append reaches the file at once, and becomes durable with the next [`DiskLog::sync`].
+//! An append reaches the file at once, and becomes durable with the next [`DiskLog::sync`], or as a
+//! copy in the `journal` that all feeds share.
 
 use std::collections::VecDeque;
 use std::fs::{self, File, remove_file};
@@ -19,19 +20,25 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tidewire_bus::now_ns;
 use tidewire_log::Segments;
+use tidewire_log::sync::SyncTimer;
 
 use super::cursor::DiskCursor;
 use super::frame::{self, Compressor};
+use super::journal::FrameCopy;
 use super::tail::Tail;
 use crate::Error;
 use crate::log::entry::{self, LogEntry, StoredEntry};
 
-/// Frames are compressed once this much waits for a sync, which comes ten times a second. At such
-/// rates the disk is the bottleneck, and at lower ones compression would only add latency.
+/// Frames are compressed once this much waits for a sync, which then comes ten times a second. At
+/// such rates the disk is the bottleneck, and at lower ones compression would only add latency.
 const BUSY_BYTES: usize = 4 << 20;
 
 /// Approximate bytes of entries in one frame.
 const FRAME_BYTES: usize = 64 << 10;
+
+/// A log is *quiet* if at most this much is appended between two syncs. Writing that twice wears the
+/// device less than a sync of its own.
+const MAX_QUIET_BYTES: usize = 24 << 10;
 
 /// One file. It has the indexes from its first to the first of the next segment.
 #[derive(Debug)]
@@ -67,6 +74,7 @@ pub struct DiskLog {
     files: Segments,
     /// A new segment begins when the active one has reached this size.
     segment_bytes: u64,
+    timer: Arc<SyncTimer>,
     /// The index of the next entry.
     next: AtomicU64,
     /// The index of the first entry that may not be on disk.
@@ -88,6 +96,8 @@ struct DiskLogState {
     unsynced: Vec<Arc<File>>,
     /// Whether the next sync has to include the folder.
     has_new_files: bool,
+    /// What was appended since the last sync or copy.
+    pending: PendingFrames,
     /// The bytes of the entries that were appended since the last sync.
     bytes_since_sync: usize,
     /// The same for the interval between the last two syncs.
@@ -95,7 +105,35 @@ struct DiskLogState {
     compressor: Compressor,
 }
 
+#[derive(Default)]
+enum PendingFrames {
+    #[default]
+    None,
+    /// They are few enough for the journal.
+    Copied(FrameCopy),
+    /// They are too many for it, or their file is new.
+    NeedOwnSync,
+}
+
 impl DiskLogState {
+    /// Notes frames that were appended at the end of `segment`, whose entries end before `until`.
+    fn add_pending(&mut self, segment: &Segment, frames: &[u8], until: u64) {
+        if self.has_new_files || self.bytes_since_sync > MAX_QUIET_BYTES {
+            self.pending = PendingFrames::NeedOwnSync;
+        } else if matches!(self.pending, PendingFrames::None) {
+            let copy = FrameCopy {
+                segment: segment.first,
+                offset: segment.size(),
+                ..FrameCopy::default()
+            };
+            self.pending = PendingFrames::Copied(copy);
+        }
+        if let PendingFrames::Copied(copy) = &mut self.pending {
+            copy.frames.extend_from_slice(frames);
+            copy.until = until;
+        }
+    }
+
     /// Encodes entries as frames, which are compressed while the log is busy.
     fn encode(&mut self, entries: &[LogEntry], first_index: u64, now: i64) -> Vec<u8> {
         let is_busy = self.bytes_since_sync > BUSY_BYTES || self.bytes_of_last_sync > BUSY_BYTES;
@@ -140,10 +178,11 @@ impl DiskLog {
     pub fn open(
         dir: &Path,
         segment_bytes: u64,
+        timer: Arc<SyncTimer>,
         checkpoint: u64,
         on_recovered: &mut dyn FnMut(&LogEntry),
     ) -> Result<Self, Error> {
-        let files = Segments::new(dir, "log");
+        let files = segment_files(dir);
         let mut found = Vec::new();
         for (first, path) in files.list().map_err(Error::io("list", dir))? {
             let metadata = path.metadata().map_err(Error::io("read", &path))?;
@@ -165,6 +204,7 @@ impl DiskLog {
         Ok(Self {
             files,
             segment_bytes,
+            timer,
             next: next.into(),
             synced: next.into(),
             failure: Mutex::default(),
@@ -209,6 +249,8 @@ impl DiskLog {
         tidewire_log::append(&file, segment.size(), &frames)
             .map_err(Error::io("write", &segment.path))?;
 
+        state.add_pending(&segment, &frames, next + entries.len() as u64);
+
         // The index grows last, so that a cursor which sees it also finds the bytes.
         let written = frames.len() as u64;
         frames.shrink_to_fit();
@@ -219,7 +261,13 @@ impl DiskLog {
         if !state.unsynced.last().is_some_and(|last| Arc::ptr_eq(last, &file)) {
             state.unsynced.push(file);
         }
+        self.timer.note_write(entry::capacity_for(entries));
         Ok(entries.len())
+    }
+
+    /// Has the appends so far synced without waiting for the interval.
+    pub fn hurry_sync(&self) {
+        self.timer.hurry();
     }
 
     /// The segment to append to, which is created if the last one is full or closed.
@@ -255,13 +303,8 @@ impl DiskLog {
         let next = self.next_index();
         let files = std::mem::take(&mut state.unsynced);
         let has_new_files = std::mem::take(&mut state.has_new_files);
-        state.bytes_of_last_sync = std::mem::take(&mut state.bytes_since_sync);
+        self.take_pending(&mut state);
         drop(state);
-
-        if files.is_empty() {
-            // The log has been idle since the last sync.
-            *self.tail.lock() = Tail::default();
-        }
 
         // A failure is final, since a second try may succeed without having written.
         if let Err(error) = self.sync_files(&files, has_new_files) {
@@ -270,8 +313,41 @@ impl DiskLog {
         if let Some(kind) = *failure {
             return Err(Error::io("write", self.files.dir())(kind.into()));
         }
-        self.synced.store(next, Ordering::Release);
+        self.confirm_synced(next);
         Ok(())
+    }
+
+    /// Does this log's part in a round of syncs. A quiet log returns its new frames, which the caller
+    /// has to make durable and then [confirm](Self::confirm_synced).
+    pub fn sync_or_copy(&self) -> Result<Option<FrameCopy>, Error> {
+        // IMPORTANT: a copy is of use only if all before it is on disk, so a running sync ends first.
+        let failure = self.failure.lock();
+        let mut state = self.state.lock();
+        if failure.is_some() || matches!(state.pending, PendingFrames::NeedOwnSync) {
+            drop((state, failure));
+            return self.sync().map(|()| None);
+        }
+        match self.take_pending(&mut state) {
+            PendingFrames::Copied(copy) => Ok(Some(copy)),
+            _ => Ok(None),
+        }
+    }
+
+    /// Notes that the entries before an index survive a power failure.
+    pub fn confirm_synced(&self, until: u64) {
+        self.synced.fetch_max(until, Ordering::Release);
+    }
+
+    /// Ends the time between two syncs.
+    fn take_pending(&self, state: &mut DiskLogState) -> PendingFrames {
+        state.bytes_of_last_sync = std::mem::take(&mut state.bytes_since_sync);
+        if state.bytes_of_last_sync > FRAME_BYTES {
+            // Another round follows, which frees the tail if the log has calmed down.
+            self.timer.note_write(0);
+        } else {
+            *self.tail.lock() = Tail::default();
+        }
+        std::mem::take(&mut state.pending)
     }
 
     fn sync_files(&self, files: &[Arc<File>], has_new_files: bool) -> std::io::Result<()> {
@@ -414,6 +490,11 @@ impl Segment {
     pub fn size(&self) -> u64 {
         self.len.load(Ordering::Acquire)
     }
+}
+
+/// The segments in a feed's folder.
+pub fn segment_files(dir: &Path) -> Segments {
+    Segments::new(dir, "log")
 }
 
 /// Reads the segments from the one with the index `checkpoint` on, and returns the index of the
