@@ -186,7 +186,17 @@ impl RowStore for ServedStore<'_> {
         self.0.keeps_events(&TableName::new(table))
     }
 
-    fn write(&self, mut rows: Vec<StoredRow>) -> io::Result<Vec<Reject>> {
+    fn write(&self, rows: Vec<StoredRow>) -> io::Result<Vec<Reject>> {
+        let rejects = self.append(rows)?;
+        self.sync()?;
+        Ok(rejects)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.0.sync().map(drop).map_err(io::Error::other)
+    }
+
+    fn append(&self, mut rows: Vec<StoredRow>) -> io::Result<Vec<Reject>> {
         // The sort is stable, so each table keeps the order of its rows.
         rows.sort_by(|one, other| one.table.cmp(&other.table));
         let mut tables: Vec<TableName> = Vec::new();
@@ -200,12 +210,12 @@ impl RowStore for ServedStore<'_> {
         }
 
         let problems =
-            tidewire_capture::store_rows(self.0, &tables, &samples).map_err(io::Error::other)?;
+            tidewire_capture::append_rows(self.0, &tables, &samples).map_err(io::Error::other)?;
         Ok(problems.into_iter().map(|problem| Reject::new(Reason::Type, problem)).collect())
     }
 }
 
-/// Wraps a row as if it had come over the bus, which is the form that `store_rows` takes.
+/// Wraps a row as if it had come over the bus, which is the form that `append_rows` takes.
 fn sample(row: StoredRow) -> Sample {
     let info = SampleInfo {
         source_time: row.time,

@@ -7,10 +7,10 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use tidewire_bus::Participant;
 use tidewire_idl::TypeRegistry;
+use tidewire_log::sync::SyncTimer;
 use tidewire_qos::Profile;
 
 use super::buffer::RowBuffer;
@@ -22,9 +22,6 @@ use crate::publish::Publisher;
 use crate::run::{ACK_TIMEOUT, READY_POLL_INTERVAL};
 use crate::threads::{SetOnDrop, join};
 use crate::{IngressError, IngressOptions, IngressStats};
-
-/// How long rows that were not synced before their acknowledgement may stay in the page cache only.
-const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Subscribes until `stop` is set, and writes the rows straight to a store.
 ///
@@ -148,7 +145,8 @@ impl<'a> Broker<'a> {
         let has_subscriber_ended = &|| subscriber_ended.load(Ordering::Acquire);
 
         let result = std::thread::scope(|scope| {
-            scope.spawn(move || sync_periodically(buffer, has_subscriber_ended));
+            scope.spawn(move || sync_until_closed(buffer));
+            let _ends_syncs = CloseOnDrop(&buffer.sync_timer);
             let forwarder = scope.spawn(move || {
                 let _ends_subscriber = SetOnDrop(forwarder_ended);
                 forward(has_subscriber_ended)
@@ -169,8 +167,15 @@ impl<'a> Broker<'a> {
 }
 
 /// A failure just ends the loop. The buffer remembers it, and the subscriber reports it.
-fn sync_periodically(buffer: &RowBuffer, stopped: &dyn Fn() -> bool) {
-    while !stopped() && buffer.sync().is_ok() {
-        std::thread::sleep(SYNC_INTERVAL);
+fn sync_until_closed(buffer: &RowBuffer) {
+    while buffer.sync_timer.wait() && buffer.sync().is_ok() {}
+}
+
+/// Ends the thread that syncs a buffer, even after a panic.
+struct CloseOnDrop<'a>(&'a SyncTimer);
+
+impl Drop for CloseOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.close();
     }
 }

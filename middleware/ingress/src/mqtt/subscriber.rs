@@ -204,9 +204,13 @@ impl<'a> Subscriber<'a> {
         self.begin_segment_if_due();
 
         // Version 3.1.1 has only a few messages in flight, and a sync for each few would make the
-        // broker's queue overflow. It relies on the periodic sync instead.
-        if client.version == Version::V5 && client.owes_acknowledgements() {
-            self.buffer.sync().map_err(ConnectionError::Disk)?;
+        // broker's queue overflow. Its sync follows the acknowledgement instead.
+        if client.owes_acknowledgements() {
+            if client.version == Version::V5 {
+                self.buffer.sync().map_err(ConnectionError::Disk)?;
+            } else {
+                self.buffer.sync_timer.hurry();
+            }
         }
         self.buffer.check_sync_failure().map_err(ConnectionError::Disk)?;
         receive_result?;

@@ -26,6 +26,21 @@ pub(crate) use convert::{RowError, RowSample, fill_batch};
 pub fn store_rows(
     store: &Store,
     tables: &[TableName],
+    samples: &[(usize, Sample)],
+) -> Result<Vec<String>, StoreError> {
+    let problems = append_rows(store, tables, samples)?;
+    store.sync()?;
+    Ok(problems)
+}
+
+/// Like [`store_rows`], but does not wait for the disk.
+///
+/// # Errors
+/// Those of [`store_rows`].
+#[doc(hidden)]
+pub fn append_rows(
+    store: &Store,
+    tables: &[TableName],
     mut samples: &[(usize, Sample)],
 ) -> Result<Vec<String>, StoreError> {
     let mut problems = Vec::new();
@@ -39,7 +54,7 @@ pub fn store_rows(
 
         let row_count = batch.len();
         match store.write(batch) {
-            Ok(seq) => store.wait(seq)?,
+            Ok(_) => {}
             Err(error @ StoreError::TooLarge { .. }) => {
                 problems.extend(vec![error.to_string(); row_count]);
             }

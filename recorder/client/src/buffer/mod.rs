@@ -1,6 +1,6 @@
 //! A store-and-forward buffer: lines stay in a folder until the server has acknowledged them.
 //!
-//! [`Buffer::push`] appends to a `queue` of `segment` files. One thread syncs them once a second.
+//! [`Buffer::push`] appends to a `queue` of `segment` files. One thread syncs them at the sync interval.
 //! Another (`send`) delivers them in batches, saves its progress in the `cursor` file, and keeps
 //! the lines that the server has `refused`.
 
@@ -18,6 +18,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use serde::Serialize;
+use tidewire_log::files::{OsFiles, make_root};
+use tidewire_log::sync::SyncTimer;
 use tidewire_log::{FolderLock, LockError};
 
 use crate::lines::points;
@@ -25,9 +27,6 @@ use crate::{BufferError, Client};
 use cursor::CursorFile;
 use queue::{LineQueue, PendingSync};
 use send::BatchSender;
-
-/// How long lines may stay in the page cache only.
-const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long the threads get to stop. One that is connecting stops by itself later.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -118,6 +117,7 @@ struct BufferContext {
     drained: Condvar,
     /// Serialises syncs, so that concurrent callers share one.
     syncing: Mutex<()>,
+    sync_timer: SyncTimer,
     _lock: FolderLock,
 }
 
@@ -146,7 +146,7 @@ impl Buffer {
         options: BufferOptions,
     ) -> Result<Self, BufferError> {
         let dir = dir.as_ref().to_owned();
-        std::fs::create_dir_all(&dir).map_err(BufferError::io(&dir, "make it"))?;
+        make_root(&OsFiles, &dir).map_err(BufferError::io(&dir, "make it"))?;
         let lock = lock_folder(&dir)?;
         let path = dir.join("sent");
         let (file, cursor) = CursorFile::open(&path).map_err(BufferError::io(&path, "open it"))?;
@@ -171,6 +171,7 @@ impl Buffer {
             wakeup: Condvar::new(),
             drained: Condvar::new(),
             syncing: Mutex::new(()),
+            sync_timer: SyncTimer::default(),
             _lock: lock,
         });
 
@@ -179,7 +180,7 @@ impl Buffer {
         let sender = BatchSender::new(buffer.context.clone(), file, cursor);
         buffer.spawn("send lines", move || sender.run())?;
         let context = buffer.context.clone();
-        buffer.spawn("sync lines", move || context.sync_periodically())?;
+        buffer.spawn("sync lines", move || context.sync_until_closed())?;
         Ok(buffer)
     }
 
@@ -224,6 +225,7 @@ impl Buffer {
         let mut state = context.state.lock();
         let bytes_before = state.queue.waiting_bytes();
         state.append(&context.destination, &records, line_count)?;
+        context.sync_timer.note_write(records.len());
         let bytes_after = bytes_before + records.len() as u64;
 
         // The sender sleeps until there is a line, and then until there is a full batch.
@@ -275,12 +277,12 @@ impl Buffer {
     fn stop(&mut self) {
         self.context.state.lock().must_stop = true;
         self.context.wakeup.notify_all();
+        self.context.sync_timer.close();
         self.context.client.disconnect();
 
         // `join` has no timeout, so the threads are polled.
         let deadline = Instant::now() + STOP_TIMEOUT;
         for thread in self.threads.drain(..) {
-            thread.thread().unpark();
             while !thread.is_finished() && Instant::now() < deadline {
                 std::thread::sleep(Duration::from_millis(1));
             }
@@ -307,11 +309,14 @@ impl BufferContext {
         self.state.lock().queue.record_sync(written, result)
     }
 
-    fn sync_periodically(&self) {
-        while !self.state.lock().must_stop {
-            std::thread::park_timeout(SYNC_INTERVAL);
+    fn sync_until_closed(&self) {
+        loop {
+            let is_last = !self.sync_timer.wait();
             if let Err(error) = self.sync() {
                 tracing::debug!("{error}");
+            }
+            if is_last {
+                return;
             }
         }
     }

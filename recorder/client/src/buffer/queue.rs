@@ -12,7 +12,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use tidewire_log::Segments;
+use tidewire_log::{Segments, disk};
 
 use super::cursor::Cursor;
 use super::segment::{Segment, UnsentRange};
@@ -165,6 +165,12 @@ impl LineQueue {
     }
 
     fn begin_segment(&mut self, destination: &Arc<str>) -> Result<Arc<File>, BufferError> {
+        // Each segment is a small part of the reserve, so it is enough to look here. An empty buffer
+        // may always begin one, so that lines still reach a server that is there.
+        if !self.segments.is_empty() && disk::is_full_for_undelivered(self.files.dir()) {
+            let full = io::Error::from(io::ErrorKind::StorageFull);
+            return Err(BufferError::io(self.files.dir(), "write to it")(full));
+        }
         let number = self.next_number;
         let header = Segment::header(destination);
         let file = match self.create_file(number, &header) {

@@ -17,7 +17,8 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use tidewire_log::files::{OsFiles, make_root, open_or_create};
-use tidewire_log::{FolderLock, LockError, Scanner, Segments};
+use tidewire_log::sync::SyncTimer;
+use tidewire_log::{FolderLock, LockError, Scanner, Segments, disk, is_torn_gap, write_over_zeros};
 
 pub(super) use record::{BufferRecord, BufferedRow, RecordBatch, RowStamp};
 use record::{LAYOUT, SegmentBytes};
@@ -44,6 +45,8 @@ pub(super) struct RowBuffer {
     limit_bytes: u64,
     state: Mutex<SegmentState>,
     appended: Condvar,
+    /// Says when rows that nobody waits for have to be synced.
+    pub sync_timer: SyncTimer,
     /// The position up to which the log is synced. It stays locked during a sync, and is locked
     /// before `state`.
     synced: Mutex<u64>,
@@ -109,6 +112,7 @@ impl RowBuffer {
             limit_bytes,
             state: Mutex::new(SegmentState { starts, last_file, end, snapshot_bytes: 0 }),
             appended: Condvar::new(),
+            sync_timer: SyncTimer::default(),
             synced: Mutex::new(end),
             sync_failure: OnceLock::new(),
             _lock: lock,
@@ -138,7 +142,9 @@ impl RowBuffer {
         let state = self.state.lock();
         let oldest = state.oldest_finished_segment()?;
         let size = state.end - oldest.start;
-        (size >= threshold).then_some(oldest)
+        drop(state);
+        // At the disk's reserve the buffer is as large as it may be.
+        (size >= threshold || disk::is_full_for_undelivered(self.dir())).then_some(oldest)
     }
 
     /// Appends and empties a batch, which then survives the end of this process. On an error
@@ -149,10 +155,12 @@ impl RowBuffer {
         let file_length = state.last_segment_bytes();
         drop(state);
 
-        tidewire_log::append(&file, file_length, &batch.bytes)?;
+        // With MQTT 5 each append is synced before its acknowledgement, so that has to be cheap.
+        write_over_zeros(&file, file_length, &batch.bytes)?;
         // Readers stop at `end`, so it moves only after the write.
         self.state.lock().end += batch.len() as u64;
         self.appended.notify_all();
+        self.sync_timer.note_write(batch.len());
         batch.bytes.clear();
         Ok(())
     }
@@ -367,6 +375,10 @@ fn committed_length(segment: &[u8]) -> usize {
     let mut scanner = Scanner::new(SegmentBytes(segment), 0);
     let mut length = 0;
     while let Some(frame) = scanner.next() {
+        // A message must not count as stored if one of its rows has not reached the disk.
+        if frame.skipped > 0 && is_torn_gap(segment, frame.offset - frame.skipped..frame.offset) {
+            break;
+        }
         if frame.record.is_commit() {
             length = scanner.end();
         }
@@ -427,7 +439,8 @@ mod tests {
         append(&buffer, 2);
         assert_eq!(contents(&buffer), (vec![1, 2], 0));
         let path = buffer.files.path(start);
-        let whole = std::fs::read(&path).unwrap();
+        let mut whole = std::fs::read(&path).unwrap();
+        whole.truncate((buffer.range().end - start) as usize);
         drop(buffer);
         for length in (0..whole.len()).step_by(9).chain([whole.len()]) {
             std::fs::write(&path, &whole[..length]).unwrap();
@@ -437,6 +450,21 @@ mod tests {
             assert_eq!(contents(&buffer), (expected, 0), "{length}");
             tidewire_log::truncate(&buffer.files.path(0), start).unwrap();
         }
+    }
+
+    #[test]
+    fn nothing_counts_after_a_sector_that_a_power_cut_has_left_unwritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || RowBuffer::open(dir.path(), 1 << 20, |_| {}).unwrap();
+        let buffer = open();
+        append(&buffer, 1);
+        let synced_bytes = buffer.range().end;
+        (2..=30).for_each(|time| append(&buffer, time));
+        let file = buffer.state.lock().last_file.clone();
+        file.write_all_at(&vec![0; 512 - synced_bytes as usize], synced_bytes).unwrap();
+        drop(buffer);
+
+        assert_eq!(contents(&open()), (vec![1], 0));
     }
 
     #[test]
