@@ -8,7 +8,7 @@
 //! ```
 
 use std::net::{Ipv4Addr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rerun::external::re_uri::ProxyUri;
@@ -31,11 +31,13 @@ pub struct Sink {
     _page: Option<Box<dyn std::any::Any>>,
     /// Sends to a viewer in another process.
     sender: Option<ViewerSender>,
+    /// The `.rrd` file, if that is the target.
+    path: Option<PathBuf>,
 }
 
 impl Sink {
     fn new(stream: RecordingStream, notice: String) -> Self {
-        Self { stream, notice, _page: None, sender: None }
+        Self { stream, notice, _page: None, sender: None, path: None }
     }
 
     /// Whether it waits for a viewer to connect.
@@ -49,6 +51,13 @@ impl Drop for Sink {
         if let Some(sender) = &self.sender {
             sender.stop();
         }
+        if let Some(path) = &self.path {
+            // Closing the stream writes the end of the file.
+            self.stream.disconnect();
+            if let Err(error) = sync_file(path) {
+                tracing::error!("{error}");
+            }
+        }
     }
 }
 
@@ -58,7 +67,11 @@ impl Drop for Sink {
 /// A busy port, an unwritable file, or no viewer where one was asked for.
 pub fn open(options: &ViewOptions) -> Result<Sink, ViewError> {
     match &options.target {
-        Target::Save(path) => Ok(Sink::new(file(path)?, format!("writing {}", path.display()))),
+        Target::Save(path) => {
+            let mut sink = Sink::new(file(path)?, format!("writing {}", path.display()));
+            sink.path = Some(path.clone());
+            Ok(sink)
+        }
         Target::Connect(url) => connect(url, options, format!("sending to {url}")),
         Target::Spawn => spawn(options),
         Target::Web => web(options),
@@ -78,6 +91,12 @@ pub(crate) fn file(path: &Path) -> Result<RecordingStream, ViewError> {
         detail: error.to_string(),
     };
     builder().save(path).map_err(failed)
+}
+
+/// Returns once an `.rrd` file, whose stream has been flushed, is on disk.
+pub(crate) fn sync_file(path: &Path) -> Result<(), ViewError> {
+    tidewire_log::output::sync(path)
+        .map_err(|error| ViewError::Save { path: path.to_owned(), detail: error.to_string() })
 }
 
 /// Connects to a viewer in another process, through a queue so that it never blocks the bus.

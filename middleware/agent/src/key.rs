@@ -110,5 +110,6 @@ fn write_random_seed(path: &Path) -> io::Result<()> {
 
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     writeln!(file, "{}", seed.map(|byte| format!("{byte:02x}")).concat())?;
-    file.sync_all()
+    file.sync_all()?;
+    tidewire_log::output::sync_name(path)
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, open};
 use tempfile::{Builder, TempPath};
+use tidewire_log::output::sync_name;
 
 const HIDDEN_PREFIX: &str = ".export-";
 
@@ -84,7 +85,7 @@ impl Draft {
         &self.file
     }
 
-    /// Syncs the file, and gives it its name.
+    /// Gives the file its name, and returns once both are on disk.
     ///
     /// # Errors
     /// An I/O error.
@@ -98,11 +99,15 @@ impl Draft {
             }
             DraftBacking::Hidden(hidden) => {
                 file.sync_all()?;
-                hidden.persist(path)?;
+                hidden.persist(&path)?;
+                sync_name(&path)?;
             }
             DraftBacking::Anonymous => {
                 file.sync_all()?;
                 link_anonymous(&file, &path)?;
+                // Without a journal, a file system keeps the count of links only with the file.
+                file.sync_all()?;
+                sync_name(&path)?;
             }
         }
         Ok(())

@@ -243,6 +243,7 @@ impl Hub {
             return Err(failed(&url, rejection));
         }
 
+        tidewire_log::output::sync(&part).map_err(BoltError::io(&part))?;
         fs::rename(&part, dir.join(WEIGHTS)).map_err(BoltError::io(&dir))?;
         replace(&OsFiles, &dir.join(CONFIG), &remote.config_text).map_err(BoltError::io(&dir))?;
         Ok(dir)

@@ -152,7 +152,7 @@ fn derive_type(options: &Options, name: &str, columns: &[&Column]) -> Result<Row
         .add_str("csv.idl", &text)
         .map_err(|error| mismatch(format!("{error}; rename the columns or give `type`")))?;
     if let Some(path) = &options.idl_out {
-        std::fs::write(path, &text)
+        tidewire_log::output::write(path, &text)
             .map_err(|source| SimError::File { path: path.clone(), source })?;
     }
 

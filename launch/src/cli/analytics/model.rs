@@ -97,6 +97,7 @@ fn roll_back(model: &Path, json: bool) -> anyhow::Result<()> {
     // Renaming also works for a model that cannot be read.
     let rename = |from: &Path, to: &Path| {
         std::fs::rename(from, to)
+            .and_then(|()| tidewire_log::output::sync_name(to))
             .map_err(|error| anyhow::anyhow!("cannot move {}: {error}", model.display()))
     };
     let aside = model.with_extension("twm.aside");

@@ -108,10 +108,10 @@ fn copy_boards(folder: &Path, recording: &Path) -> anyhow::Result<()> {
 fn unpack(folder: &Path) -> std::io::Result<()> {
     for (name, content) in FILES {
         let path: PathBuf = folder.join(name);
-        std::fs::create_dir_all(path.parent().unwrap_or(folder))?;
+        tidewire_log::output::create_dir_all(path.parent().unwrap_or(folder))?;
         // The user may have edited it.
         if !path.exists() {
-            std::fs::write(path, content)?;
+            tidewire_log::output::write(&path, content)?;
         }
     }
     Ok(())

@@ -68,6 +68,9 @@ impl<'a> Recorded<'a> {
         let stream = sink::file(path)?;
         let not_shown = self.draw(recording, &stream, &mut Gaps::default())?;
         stream.flush_blocking().map_err(|error| ViewError::Rerun(error.to_string()))?;
+        // Closing the stream writes the end of the file.
+        drop(stream);
+        sink::sync_file(path)?;
         Ok(not_shown)
     }
 

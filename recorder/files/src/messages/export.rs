@@ -82,14 +82,14 @@ pub fn export_bag(
     if std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(FilesError::unknown(dir, "the folder is not empty: name a new one"));
     }
-    std::fs::create_dir_all(dir).map_err(FilesError::io("create", dir))?;
+    tidewire_log::output::create_dir_all(dir).map_err(FilesError::io("create", dir))?;
 
     let bag_name = dir.file_name().map_or("bag".into(), |name| name.to_string_lossy());
     let file_name = format!("{bag_name}_0.mcap");
     let (mut exported, metadata) =
         write_mcap(reader, &dir.join(&file_name), &topics, selection, progress)?;
     let yaml_path = dir.join("metadata.yaml");
-    std::fs::write(&yaml_path, metadata.to_yaml(&file_name))
+    tidewire_log::output::write(&yaml_path, metadata.to_yaml(&file_name))
         .map_err(FilesError::io("write", &yaml_path))?;
 
     exported.left_out.extend(non_ros.iter().map(|topic| LeftOut {

@@ -95,7 +95,8 @@ fn append_entry(list_path: &Path, entry: &str) -> io::Result<()> {
     let mut list = OpenOptions::new().create(true).append(true).open(list_path)?;
     // A line feed comes first, in case the previous line was torn.
     list.write_all(format!("\n{entry}\n").as_bytes())?;
-    list.sync_all()
+    list.sync_all()?;
+    tidewire_log::output::sync_name(list_path)
 }
 
 /// What is hashed of a file. The ends are equally long, and overlap in a short file.

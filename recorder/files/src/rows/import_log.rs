@@ -107,7 +107,8 @@ impl ImportLog {
         let line = serde_json::to_string(entry)?;
         let mut log = OpenOptions::new().create(true).append(true).open(&self.path)?;
         // A line feed comes first, in case the previous line was torn.
-        log.write_all(format!("\n{line}\n").as_bytes())
+        log.write_all(format!("\n{line}\n").as_bytes())?;
+        tidewire_log::output::sync(&self.path)
     }
 }
 

@@ -58,7 +58,10 @@ impl Rejects {
     }
 
     pub(super) fn flush(&mut self) -> Result<(), RowsError> {
-        self.out.flush().map_err(RowsError::io("write", &self.path))
+        let flushed = self.out.flush();
+        flushed
+            .and_then(|()| tidewire_log::output::sync(&self.path))
+            .map_err(RowsError::io("write", &self.path))
     }
 }
 

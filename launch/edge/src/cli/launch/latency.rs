@@ -73,7 +73,8 @@ pub fn save(report: &Report, dir: &Path) -> anyhow::Result<()> {
 }
 
 fn write(file: &Path, text: &str) -> anyhow::Result<()> {
-    std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
+    tidewire_log::output::write(file, text)
+        .with_context(|| format!("cannot write {}", file.display()))
 }
 
 /// A recording knows when each sample was written, and when its recorder took it.

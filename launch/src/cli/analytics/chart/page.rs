@@ -36,7 +36,7 @@ pub struct Page {
 
 impl Page {
     pub fn save(&self, path: &Path) -> anyhow::Result<()> {
-        std::fs::write(path, render(self))
+        tidewire_log::output::write(path, render(self))
             .with_context(|| format!("cannot write {}", path.display()))
     }
 }

@@ -155,6 +155,7 @@ fn write(file: &Path, text: &str, replace: bool) -> anyhow::Result<()> {
     }
     created
         .and_then(|mut created| created.write_all(text.as_bytes()))
+        .and_then(|()| tidewire_log::output::sync(file))
         .with_context(|| format!("cannot write {}", file.display()))
         .remedy("name a file in a folder that you may write to with -o FILE")
 }

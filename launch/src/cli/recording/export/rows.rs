@@ -4,7 +4,6 @@
 //! is a table too. A *tag* is a column that identifies a series.
 
 use std::collections::{BTreeSet, HashSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -61,7 +60,8 @@ fn only_table(engine: &Engine, args: &Args, format: Format) -> anyhow::Result<Ta
 /// Exports each table and topic to a file of its own.
 pub fn export_folder(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
     let dir = &args.output;
-    fs::create_dir_all(dir).with_context(|| format!("cannot make the folder {}", dir.display()))?;
+    tidewire_log::output::create_dir_all(dir)
+        .with_context(|| format!("cannot make the folder {}", dir.display()))?;
     let engine = Engine::open_with(&args.dir, WHOLE_RECORDING)?;
     let mut progress = Progress::new(json);
     let mut exports = Vec::new();

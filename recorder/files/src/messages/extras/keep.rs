@@ -78,7 +78,7 @@ impl ExtrasWriter {
 
 fn begin(path: &Path) -> McapResult<(McapWriter, Draft)> {
     if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder)?;
+        tidewire_log::output::create_dir_all(folder)?;
     }
     let draft = Draft::new(path)?;
     let writer = WriteOptions::new().create(BufWriter::new(draft.file().try_clone()?))?;
