@@ -12,6 +12,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use tidewire_log::disk::DeviceWrites;
 use tidewire_store::StoreStats;
 use tidewire_store::replication::ClusterCondition;
 
@@ -23,6 +24,8 @@ use crate::response::{self, ResponseBody};
 
 /// Topics beyond this number appear only in the totals.
 const MAX_TOPICS: usize = 1000;
+
+const SECONDS_PER_DAY: f64 = 86_400.0;
 
 const TOPIC_LABEL: &str = "topic";
 
@@ -208,12 +211,38 @@ fn server_metrics(context: &ServerContext, stats: &StoreStats) -> Vec<Metric> {
     ]
 }
 
+/// It counts whole pages, but not what the file system adds.
+fn bytes_written_by_process() -> Option<f64> {
+    let counters = std::fs::read_to_string("/proc/self/io").ok()?;
+    counters.lines().find_map(|line| line.strip_prefix("write_bytes:"))?.trim().parse().ok()
+}
+
 /// What the operating system reports. A value that cannot be read is left out.
 fn host_metrics(context: &ServerContext) -> Vec<Metric> {
     let mut metrics = Vec::new();
     if let Ok(disk) = rustix::fs::statvfs(context.store.dir()) {
         let free = disk.f_bavail as f64 * disk.f_frsize as f64;
         metrics.push(unlabelled("disk_free_bytes", "Free disk space", free));
+    }
+    if let Some(writes) = DeviceWrites::of(context.store.dir()) {
+        metrics.push(unlabelled(
+            "disk_written_bytes_total",
+            "Written to the recording's device by all programs since boot",
+            writes.bytes as f64,
+        ));
+        metrics.push(unlabelled(
+            "disk_written_bytes_per_day",
+            "Written to the recording's device by all programs, mean since boot",
+            writes.bytes_per_day() as f64,
+        ));
+    }
+    if let Some(bytes) = bytes_written_by_process() {
+        let days = context.metrics.started.elapsed().as_secs_f64() / SECONDS_PER_DAY;
+        metrics.push(unlabelled(
+            "written_bytes_per_day",
+            "Written to files by this process, mean since it started",
+            bytes / days,
+        ));
     }
     if let Some(kilobytes) = resident_kilobytes() {
         metrics.push(unlabelled(

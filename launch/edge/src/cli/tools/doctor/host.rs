@@ -1,8 +1,9 @@
-//! The checks of `tidewire doctor` for the host: open files, disk, resource control, clock and
-//! viewer.
+//! The checks of `tidewire doctor` for the host: open files, disk and its wear, resource control,
+//! clock and viewer.
 
 use std::path::Path;
 
+use tidewire_log::disk::DeviceWrites;
 use tidewire_resources::host::{Abilities, Finding, Means};
 
 use super::{Check, Thresholds};
@@ -53,6 +54,27 @@ pub fn disk(dir: &Path) -> Check {
     }
     let verdict = FREE_DISK_BYTES.judge(free);
     Check::new(name, verdict, format!("{} free in {}", bytes(free), dir.display()), remedy)
+}
+
+/// What is written a day to the device of `dir`. No device says how much it endures, so this only
+/// informs.
+pub fn wear(dir: &Path) -> Check {
+    let found = match DeviceWrites::of(dir) {
+        Some(writes) => describe_wear(writes),
+        None => {
+            format!("bytes written a day are unknown: {} is on no single device", dir.display())
+        }
+    };
+    Check::ok("wear", found)
+}
+
+fn describe_wear(writes: DeviceWrites) -> String {
+    let hours = writes.uptime.as_secs_f64() / 3600.0;
+    format!(
+        "{} written a day to this disk by all programs ({} in the {hours:.1} hours since boot)",
+        bytes(writes.bytes_per_day()),
+        bytes(writes.bytes)
+    )
 }
 
 /// One check for each means by which `tidewire up` assigns CPU and memory to nodes.

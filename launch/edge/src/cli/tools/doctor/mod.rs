@@ -111,6 +111,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         ros::settings(&args.bus),
         host::open_files(),
         host::disk(&args.dir),
+        host::wear(&args.dir),
         host::clock(),
     ];
     if !edition::is_edge() {
