@@ -3,6 +3,8 @@
 mod announced_types;
 mod bench_cluster;
 mod bench_flow;
+#[cfg(feature = "cyclone")]
+mod bench_footprint;
 mod command_line;
 mod first_sample;
 mod init;

@@ -6,7 +6,8 @@
 //! reports the medians of several runs and of the ratios of neighbouring runs. Start at
 //! [`bus::run`], [`dds::run`], [`flow::run`], [`store::run`], [`robot::run`], [`files::run`],
 //! [`ingress::run()`], [`server::run()`], [`tsdb::run`], [`cluster::run`], [`sites::run`],
-//! [`path::run`], [`python::run`] or [`detect::run`]. Results are printed, never asserted.
+//! [`path::run`], [`footprint::run`], [`python::run`] or [`detect::run`]. Results are printed, never
+//! asserted.
 //!
 //! ```
 //! use tidewire_bench::{Figure, median};
@@ -26,6 +27,7 @@ mod disk;
 mod figure;
 pub mod files;
 pub mod flow;
+pub mod footprint;
 pub mod ingress;
 pub mod path;
 mod port;

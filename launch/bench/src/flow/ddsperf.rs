@@ -9,7 +9,7 @@ use super::program::Program;
 use super::rig::{CYCLONE_ON_LOOPBACK, Rig};
 use super::tally::Faults;
 use crate::BenchError;
-use crate::dds::ddsperf::{after, microseconds_after};
+use crate::dds::ddsperf::{Ddsperf, after, microseconds_after};
 
 /// The topic of ddsperf's reliable samples.
 pub const TOPIC: &str = "DDSPerfRDataKS";
@@ -34,15 +34,20 @@ impl Load {
     }
 }
 
-fn command(rig: &Rig<'_>, domain: &Domain) -> Command {
-    let mut command = rig.command(rig.ddsperf.path());
+fn command(rig: &Rig<'_>, ddsperf: &Ddsperf, domain: &Domain) -> Command {
+    let mut command = rig.command(ddsperf.path());
     command.envs([CYCLONE_ON_LOOPBACK]);
     command.args(["-i", &domain.id().to_string(), "-n", &INSTANCES.to_string(), "-k", "all"]);
     command
 }
 
-pub fn start_writer(rig: &Rig<'_>, domain: &Domain, load: Load) -> Result<Program, BenchError> {
-    let mut command = command(rig, domain);
+pub fn start_writer(
+    rig: &Rig<'_>,
+    ddsperf: &Ddsperf,
+    domain: &Domain,
+    load: Load,
+) -> Result<Program, BenchError> {
+    let mut command = command(rig, ddsperf, domain);
     command.arg("pub").args(load.hertz.map(|hertz| format!("{hertz}Hz")));
     command.args(["size", &load.bytes.to_string()]);
     Program::start("ddsperf's writer", command, rig.scratch)
@@ -56,8 +61,13 @@ pub struct PerfReader {
 }
 
 impl PerfReader {
-    pub fn start(rig: &Rig<'_>, domain: &Domain, load: Load) -> Result<Self, BenchError> {
-        let mut command = command(rig, domain);
+    pub fn start(
+        rig: &Rig<'_>,
+        ddsperf: &Ddsperf,
+        domain: &Domain,
+        load: Load,
+    ) -> Result<Self, BenchError> {
+        let mut command = command(rig, ddsperf, domain);
         // Reading the clock for each sample would slow a reader at full speed.
         if load.hertz.is_some() {
             command.arg("-l");

@@ -30,9 +30,9 @@
 mod bridges;
 mod ddsperf;
 mod outcome;
-mod program;
+pub(crate) mod program;
 mod recorder;
-mod rig;
+pub(crate) mod rig;
 mod route;
 mod stream;
 mod tally;
@@ -99,24 +99,19 @@ pub fn run(
     let scratch = disk::temp_dir(scratch).map_err(|error| {
         fail(format!("cannot create a folder in {}: {error}", scratch.display()))
     })?;
-    let rig = Rig {
-        programs,
-        ddsperf,
-        scratch: scratch.path(),
-        seconds: options.seconds,
-        stop: listener.stop,
-    };
+    let rig =
+        Rig { programs, scratch: scratch.path(), seconds: options.seconds, stop: listener.stop };
     let mut rounds = Rounds { options, progress: listener.progress, outcomes };
 
     for &bytes in &options.sizes {
-        let mut stream = Stream::new(&rig, Load::unthrottled(bytes));
+        let mut stream = Stream::new(&rig, &ddsperf, Load::unthrottled(bytes));
         let load = format!("throughput, {}", size_name(bytes));
         rounds.compare(&load, &Route::ALL, &THROUGHPUT, |route| stream.measure(route))?;
     }
     let summaries = outcome::summaries(rounds.outcomes);
     rounds.outcomes.extend(summaries);
 
-    let mut stream = Stream::new(&rig, Load::LATENCY);
+    let mut stream = Stream::new(&rig, &ddsperf, Load::LATENCY);
     rounds.compare("latency", &Route::LIVE, &LATENCY, |route| stream.measure(route))?;
 
     if cfg!(feature = "cyclone") {

@@ -10,7 +10,6 @@ use tidewire_bus::testing::Domain;
 
 use super::fail;
 use super::program::Program;
-use crate::dds::ddsperf::Ddsperf;
 use crate::tsdb::{Programs, interrupted};
 use crate::{BenchError, disk, usage};
 
@@ -28,7 +27,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub struct Rig<'a> {
     pub programs: &'a Programs<'a>,
-    pub ddsperf: Ddsperf,
     pub scratch: &'a Path,
     /// How long a writer writes.
     pub seconds: u32,
@@ -52,7 +50,12 @@ impl Rig<'_> {
 
     /// A subcommand of `tidewire` in a domain on loopback.
     pub fn tidewire(&self, subcommand: &str, domain: &Domain) -> Command {
-        let mut command = self.command(self.programs.tidewire);
+        self.on_loopback(self.programs.tidewire, subcommand, domain)
+    }
+
+    /// The same for any edition of Tidewire.
+    pub fn on_loopback(&self, program: &Path, subcommand: &str, domain: &Domain) -> Command {
+        let mut command = self.command(program);
         command.args([subcommand, "--domain", &domain.id().to_string(), "--interface", "lo"]);
         // The user's configuration could name other interfaces, or the same one again.
         command.env_remove(CYCLONE_ON_LOOPBACK.0);

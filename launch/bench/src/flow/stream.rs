@@ -15,6 +15,7 @@ use super::rig::Rig;
 use super::route::{BridgeLog, Route};
 use super::tally::Faults;
 use crate::BenchError;
+use crate::dds::ddsperf::Ddsperf;
 use crate::figure::quantile;
 
 const NS_PER_SECOND: i64 = 1_000_000_000;
@@ -25,14 +26,15 @@ const QUIET_SECONDS: u32 = 2;
 /// One load, which is sent over one route after the other.
 pub struct Stream<'a> {
     rig: &'a Rig<'a>,
+    ddsperf: &'a Ddsperf,
     load: Load,
     /// The latest recording of the load, which a replay plays.
     recording: Option<TempDir>,
 }
 
 impl<'a> Stream<'a> {
-    pub fn new(rig: &'a Rig<'a>, load: Load) -> Self {
-        Self { rig, load, recording: None }
+    pub fn new(rig: &'a Rig<'a>, ddsperf: &'a Ddsperf, load: Load) -> Self {
+        Self { rig, ddsperf, load, recording: None }
     }
 
     pub fn measure(&mut self, route: Route) -> Result<Run, BenchError> {
@@ -46,8 +48,8 @@ impl<'a> Stream<'a> {
 
     fn direct(&self) -> Result<Run, BenchError> {
         let domain = self.rig.domain()?;
-        let mut reader = PerfReader::start(self.rig, &domain, self.load)?;
-        let mut writer = start_writer(self.rig, &domain, self.load)?;
+        let mut reader = PerfReader::start(self.rig, self.ddsperf, &domain, self.load)?;
+        let mut writer = start_writer(self.rig, self.ddsperf, &domain, self.load)?;
         let run = self.observe(&mut reader, || writer.require_running())?;
         Ok(Run { usage: Usage::of(&[reader.id()])?, ..run })
     }
@@ -59,7 +61,7 @@ impl<'a> Stream<'a> {
         let folder = rig.folder()?;
         let domain = rig.domain()?;
         let mut recorder = Recorder::start(rig, &domain, TOPIC, folder.path())?;
-        let mut writer = start_writer(rig, &domain, self.load)?;
+        let mut writer = start_writer(rig, self.ddsperf, &domain, self.load)?;
 
         recorder.await_topics(rig, 1)?;
         let start = recorder.mark()?;
@@ -85,7 +87,7 @@ impl<'a> Stream<'a> {
             return self.replay();
         };
         let domain = self.rig.domain()?;
-        let mut reader = PerfReader::start(self.rig, &domain, self.load)?;
+        let mut reader = PerfReader::start(self.rig, self.ddsperf, &domain, self.load)?;
         let mut command = self.rig.tidewire("replay", &domain);
         // ddsperf takes a sample with an odd source time for a ping, so the times stay as recorded.
         command
@@ -103,15 +105,15 @@ impl<'a> Stream<'a> {
     fn bridge(&self, log: BridgeLog) -> Result<Run, BenchError> {
         let rig = self.rig;
         let mut bridges = Bridges::start(rig, log, TOPIC)?;
-        let mut reader = PerfReader::start(rig, &bridges.reader_domain, self.load)?;
+        let mut reader = PerfReader::start(rig, self.ddsperf, &bridges.reader_domain, self.load)?;
 
         // A load that began before the bridges have connected would be a backlog, as after an
         // outage.
-        let probe = start_writer(rig, &bridges.writer_domain, Load::PROBE)?;
+        let probe = start_writer(rig, self.ddsperf, &bridges.writer_domain, Load::PROBE)?;
         self.await_samples(&mut reader, Load::PROBE, || bridges.require_running())?;
         drop(probe);
 
-        let mut writer = start_writer(rig, &bridges.writer_domain, self.load)?;
+        let mut writer = start_writer(rig, self.ddsperf, &bridges.writer_domain, self.load)?;
         let run = self.observe(&mut reader, || {
             writer.require_running()?;
             bridges.require_running()

@@ -28,6 +28,7 @@ struct LinkState {
     is_open: AtomicBool,
     has_ended: AtomicBool,
     outbound_bytes: AtomicU64,
+    all_bytes: AtomicU64,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -53,6 +54,7 @@ impl Link {
             is_open: false.into(),
             has_ended: false.into(),
             outbound_bytes: 0.into(),
+            all_bytes: 0.into(),
         });
 
         let acceptor = state.clone();
@@ -67,6 +69,12 @@ impl Link {
     /// Returns the outbound bytes so far, including the headers that their packets would have.
     pub fn carried(&self) -> u64 {
         self.state.outbound_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns the bytes of both directions so far. It adds an empty packet for each one that was
+    /// sent, which is how TCP acknowledges on a quiet link.
+    pub fn carried_both_ways(&self) -> u64 {
+        self.state.all_bytes.load(Ordering::Relaxed)
     }
 }
 
@@ -119,6 +127,7 @@ impl LinkState {
             let wire_bytes = length + HEADER_BYTES;
             let transmission = Duration::from_secs_f64(wire_bytes as f64 / self.bytes_per_second);
             busy_until = busy_until.max(Instant::now()) + transmission;
+            self.all_bytes.fetch_add((wire_bytes + HEADER_BYTES) as u64, Ordering::Relaxed);
             if direction == Direction::Outbound {
                 self.outbound_bytes.fetch_add(wire_bytes as u64, Ordering::Relaxed);
             }

@@ -2,7 +2,7 @@
 //! slow link.
 
 mod catch_up;
-mod link;
+pub(crate) mod link;
 mod ours;
 
 use std::path::Path;

@@ -14,12 +14,13 @@ use tidewire_edge::base::{Progress, Remedy, Usage, output};
 use tidewire_edge::kinds::python::interpreter;
 
 use super::harness::{format_measurement, print_json_lines, print_note, run_with_programs};
-use super::{flow, tsdb};
+use super::{flow, footprint, tsdb};
 
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire bench bus\n  tidewire bench dds --only '64 B'\n  tidewire bench store --json\n  tidewire bench ingress --runs 9\n  \
                   tidewire bench flow --runs 3 --only bridge --sizes 64,65536\n  \
+                  tidewire bench footprint --dir /mnt/card --only written\n  \
                   tidewire bench tsdb --hosts 100000 --hours 0.5 --questions 0\n\n\
                   Medians over interleaved runs; ratio = ours / theirs of neighbouring runs. Measure with the binary \
                   of `make build` or of a\npackage: a plain `cargo build` is not optimised."
@@ -31,10 +32,10 @@ pub struct Args {
     /// Be the second process of a bus benchmark
     #[arg(long, hide = true, value_name = "JOB")]
     pub far_end: Option<String>,
-    /// Interleaved runs, at least 5 (flow: at least 1)
-    #[arg(long, default_value_t = 5)]
+    /// Interleaved runs, at least 5 (flow: at least 1; footprint: 1 unless given)
+    #[arg(long, default_value_t = 5, default_value_if("name", "footprint", "1"))]
     pub runs: usize,
-    /// Only the measurements whose name contains this, such as `64 B` (bus, dds, flow, ingress, server, cluster, sites, path, tsdb, sql, python)
+    /// Only the measurements whose name contains this, such as `64 B` (bus, dds, flow, footprint, ingress, server, cluster, sites, path, tsdb, sql, python)
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub only: String,
     /// Cyclone DDS's own measuring program (dds, flow) [default: that of deploy/ddsperf.sh, else of the system]
@@ -46,7 +47,7 @@ pub struct Args {
     /// Rows of the plant (sql); the market has three fifths as many, and the robot a fifth. Groups (cluster) scan half as many
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u32).range(10_000..))]
     pub rows: u32,
-    /// Folder for scratch files (flow, store, robot, files, server, cluster, sites, path, tsdb, sql, python); its disk is what is measured
+    /// Folder for scratch files (flow, footprint, store, robot, files, server, cluster, sites, path, tsdb, sql, python); its disk is what is measured
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
     /// Folder with the public data (detect)
@@ -66,6 +67,8 @@ pub enum Benchmark {
     Dds,
     /// Throughput, latency and losses of record, replay and bridge between programs on Cyclone DDS, against a direct connection (`apt-get install cyclonedds-tools`)
     Flow,
+    /// CPU, wake-ups, memory, link and bytes written to the device on a quiet robot, against a plain DDS reader and MCAP
+    Footprint,
     /// Recording against MCAP
     Store,
     /// Recording two 1080p cameras, a lidar and an IMU, against MCAP with zstd
@@ -99,8 +102,8 @@ pub enum Benchmark {
 pub struct Benches(pub(crate) fn(&Args, bool) -> anyhow::Result<()>);
 
 pub fn run(args: &Args, json: bool, benches: Option<Benches>) -> anyhow::Result<()> {
-    // One round of `flow` takes minutes, and already shows losses.
-    let min_runs = if args.name == Benchmark::Flow { 1 } else { 5 };
+    // One round of these takes minutes, and already shows losses or waste.
+    let min_runs = if matches!(args.name, Benchmark::Flow | Benchmark::Footprint) { 1 } else { 5 };
     if args.runs < min_runs {
         let text = format!("--runs {} is too few for a median: give {min_runs} or more", args.runs);
         return Err(Usage(text).into());
@@ -148,6 +151,7 @@ pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
             tidewire_bench::dds::run(runs, only, ddsperf, &far_end, &mut progress, &mut print_note)?
         }
         Benchmark::Flow => return flow::run(args, &tidewire, json),
+        Benchmark::Footprint => return footprint::run(args, &tidewire, json),
         Benchmark::Store => tidewire_bench::store::run(dir, args.samples, runs, &mut progress)?,
         Benchmark::Robot => tidewire_bench::robot::run(&tidewire, dir, runs, &mut progress)?,
         Benchmark::Files => tidewire_bench::files::run(dir, runs, &mut progress)?,
@@ -199,6 +203,7 @@ fn run_far_end(benchmark: Benchmark, job: &str) -> anyhow::Result<()> {
     match benchmark {
         Benchmark::Dds => tidewire_bench::dds::far_end(job)?,
         Benchmark::Flow => tidewire_bench::flow::far_end(job)?,
+        Benchmark::Footprint => tidewire_bench::footprint::far_end(job)?,
         Benchmark::Robot => tidewire_bench::robot::write_mcap(job.as_ref())?,
         _ => tidewire_bench::bus::far_end(job)?,
     }

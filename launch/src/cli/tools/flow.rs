@@ -28,7 +28,8 @@ const COLUMNS: [&str; 8] = [
 #[group(id = "flow")]
 #[command(next_help_heading = "flow")]
 pub struct Args {
-    /// Seconds that a writer writes in each run
+    /// Seconds that a writer writes in each run; for footprint, those of each measurement (30)
+    #[arg(default_value_if("name", "footprint", "30"))]
     #[arg(long, value_name = "N", default_value_t = Options::default().seconds, value_parser = clap::value_parser!(u32).range(2..=3600))]
     pub seconds: u32,
     /// Sample sizes for throughput, separated by commas

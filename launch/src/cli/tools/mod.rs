@@ -2,5 +2,6 @@
 
 pub mod bench;
 mod flow;
+mod footprint;
 mod harness;
 mod tsdb;
