@@ -4,10 +4,10 @@ use std::ffi::OsString;
 use std::io::Write;
 
 use crate::base::output::{self, Audience};
-use crate::base::{error, memory, process};
+use crate::base::{error, memory, owner, process};
 use crate::cli::bus::ros;
 use crate::cli::commands::{Cli, Commands};
-use crate::cli::grammar::{self, dash};
+use crate::cli::grammar::{self, dash, data_dir};
 
 /// Parses a command line, which begins with the program's name, and returns its exit code.
 /// `execute` gets the command and the value of `--json`. This takes over the signals of the
@@ -19,8 +19,14 @@ pub fn run<C: Commands>(
     // This comes first, because no other thread may exist yet.
     memory::configure_allocator();
 
+    if let Err(invalid) = tidewire_memory::given_limit() {
+        return error::report(&error::Usage(invalid.to_string()).into());
+    }
+    if let Err(invalid) = tidewire_log::sync::read_interval() {
+        return error::report(&error::Usage(invalid.to_string()).into());
+    }
     let args = match ros::with_environment(args) {
-        Ok(args) => args,
+        Ok(args) => data_dir::complete::<C>(args),
         Err(usage) => return error::report(&usage.into()),
     };
     let cli = match grammar::parse(&args) {
@@ -29,6 +35,8 @@ pub fn run<C: Commands>(
     };
 
     process::prepare(cli.verbose, cli.dds);
+    owner::hand_over_at_exit(owner::possible_paths(&args));
+    owner::hand_over_at_exit(std::env::var_os(data_dir::VARIABLE));
     let code = match run_with_streams(cli, &args, execute) {
         Ok(()) if output::is_incomplete() => 1,
         Ok(()) => 0,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use tidewire_bus::Filter;
 use tidewire_bus::select::selects;
+use tidewire_memory::Share;
 use tidewire_qos::Profile;
 use tidewire_qos::names::matches;
 
@@ -17,7 +18,8 @@ use crate::rate::RateLimit;
 /// Tidewire's own topics are never recorded.
 const RESERVED_PREFIX: &str = "_tidewire/";
 
-const DEFAULT_SNAPSHOT_BYTES: u64 = 500_000_000;
+/// While a snapshot is written, the buffer fills again. So it may take twice this.
+const DEFAULT_SNAPSHOT_MEMORY: Share = Share::one_in(6).at_most(500_000_000);
 
 /// Which topics a recorder records. The parameters of a `record` node in a launch file.
 ///
@@ -112,7 +114,7 @@ pub struct SnapshotOptions {
 
 impl Default for SnapshotOptions {
     fn default() -> Self {
-        Self { duration: None, max_bytes: DEFAULT_SNAPSHOT_BYTES, on: Vec::new() }
+        Self { duration: None, max_bytes: DEFAULT_SNAPSHOT_MEMORY.bytes() as u64, on: Vec::new() }
     }
 }
 

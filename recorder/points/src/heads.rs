@@ -10,9 +10,10 @@ use std::ops::Range;
 
 use hashbrown::{DefaultHashBuilder, HashTable};
 use parking_lot::RwLock;
+use tidewire_memory::Share;
 
 /// A cache that outgrows this size is cleared. Single entries are never evicted.
-const MAX_CACHE_BYTES: usize = 64 << 20;
+const CACHE_MEMORY: Share = Share::one_in(64).at_most(64 << 20);
 
 /// Longer heads are not cached.
 const MAX_HEAD_BYTES: usize = 4096;
@@ -153,7 +154,7 @@ impl HeadCache {
         if text.len() > MAX_HEAD_BYTES {
             return;
         }
-        if self.text.len() + size_of::<CachedHead>() * self.heads.len() > MAX_CACHE_BYTES {
+        if self.text.len() + size_of::<CachedHead>() * self.heads.len() > CACHE_MEMORY.bytes() {
             self.text.clear();
             self.heads.clear();
             self.indices.clear();
@@ -243,7 +244,7 @@ mod tests {
             let cache = heads.cache.read();
             assert_eq!(cache.find(a, text.as_bytes()).map(|(_, head)| head.series), Some(i));
             assert!(cache.find(b, text.as_bytes()).is_none());
-            assert!(cache.text.len() <= MAX_CACHE_BYTES + MAX_HEAD_BYTES);
+            assert!(cache.text.len() <= CACHE_MEMORY.bytes() + MAX_HEAD_BYTES);
         }
         add(b, "m", 2, 7);
         add(b, "m", 3, 8);

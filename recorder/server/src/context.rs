@@ -15,6 +15,7 @@ use tidewire_store::{DATABASE, Store, TopicMeta};
 use tokio::sync::Semaphore;
 
 use crate::admission::{Limiter, MemoryPool};
+use crate::answer_memory::AnswerMemory;
 use crate::api_error::ApiError;
 use crate::auth::Caller;
 use crate::documents::Documents;
@@ -60,6 +61,7 @@ pub struct ServerContext {
     pub subscription_slots: Arc<Semaphore>,
     pub foxglove_slots: Arc<Semaphore>,
     pub body_memory: Arc<MemoryPool>,
+    pub answer_memory: AnswerMemory,
     pub options: ServerOptions,
     pub shutdown: Shutdown,
 }
@@ -94,6 +96,7 @@ impl ServerContext {
             subscription_slots: Arc::new(Semaphore::new(options.max_streams)),
             foxglove_slots: Arc::new(Semaphore::new(MAX_FOXGLOVE_CLIENTS)),
             body_memory: MemoryPool::new(options.max_waiting_bytes),
+            answer_memory: AnswerMemory::new(&options, tidewire_memory::limit()),
             options,
             shutdown,
         })

@@ -36,6 +36,7 @@
 mod admission;
 #[doc(hidden)]
 pub mod alerting;
+mod answer_memory;
 mod api_error;
 mod app;
 mod auth;

@@ -5,9 +5,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidewire_memory::Share;
+
 use crate::{MetricSource, TlsFiles, WebViewer};
 
-/// Settings of [`Server::start`](crate::Server::start).
+const REQUEST_MEMORY: Share = Share::one_in(16).at_most(32 << 20);
+const WAITING_MEMORY: Share = Share::one_in(8).at_most(256 << 20);
+const ANSWER_MEMORY: Share = Share::one_in(8).at_most(512 << 20);
+
+/// Settings of [`Server::start`](crate::Server::start). The default sizes fit the memory limit of
+/// the process.
 ///
 /// ```
 /// let options = tidewire_server::ServerOptions::default();
@@ -58,13 +65,13 @@ impl Default for ServerOptions {
     fn default() -> Self {
         Self {
             http: SocketAddr::from((Ipv4Addr::LOCALHOST, 8080)),
-            max_request_bytes: 32 << 20,
-            max_waiting_bytes: 256 << 20,
+            max_request_bytes: REQUEST_MEMORY.bytes(),
+            max_waiting_bytes: WAITING_MEMORY.bytes(),
             max_writes: 64,
             max_queries: 16,
             max_connections: 1024,
             max_answer_rows: 10_000_000,
-            max_answer_bytes: 512 << 20,
+            max_answer_bytes: ANSWER_MEMORY.bytes(),
             max_streams: 512,
             max_live_rows: 10_000,
             max_query_time: Duration::from_secs(300),

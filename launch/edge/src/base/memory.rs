@@ -8,29 +8,41 @@ use std::sync::Once;
 use std::time::Duration;
 
 use rustix::mm::{MlockAllFlags, mlockall};
+#[cfg(target_env = "gnu")]
+use tidewire_memory::Share;
 use tidewire_resources::host::Abilities;
+use tidewire_table::part::Cache;
 
-/// How often the size of the queues is sampled.
+/// How often the size of the queues is sampled during a backlog.
 const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The queues must have shrunk by this much before the allocator is trimmed.
 const MIN_RETURNED_BYTES: usize = 8 << 20;
 
+/// A larger allocation is mapped by itself, and so goes back to the system when it is freed.
+#[cfg(target_env = "gnu")]
+const MMAP_THRESHOLD: Share = Share::one_in(128).at_most(32 << 20);
+
+/// The free memory that the allocator may keep at the end of each arena.
+#[cfg(target_env = "gnu")]
+const TRIM_THRESHOLD: Share = Share::one_in(32).at_most(128 << 20);
+
 /// Limits the allocator's arenas, so that query threads share freed memory. By default glibc keeps
 /// eight arenas per core, and each keeps what its largest result took.
 ///
-/// Also raises the thresholds for returning memory. Batches of rows are a few MB large and
-/// short-lived: unmapping and mapping them each time costs a recorder a tenth of its CPU time.
+/// Also raises the thresholds for returning memory, as far as the limit of the process allows.
+/// Batches of rows are a few MB large and short-lived: unmapping and mapping them each time costs a
+/// recorder a tenth of its CPU time.
 #[cfg(target_env = "gnu")]
 pub fn configure_allocator() {
     let cores = std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2));
-    let cores = cores.try_into().unwrap_or(libc::c_int::MAX);
     let settings = [
         (libc::M_ARENA_MAX, cores),
-        (libc::M_MMAP_THRESHOLD, 32 << 20),
-        (libc::M_TRIM_THRESHOLD, 128 << 20),
+        (libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD.bytes()),
+        (libc::M_TRIM_THRESHOLD, TRIM_THRESHOLD.bytes()),
     ];
     for (parameter, value) in settings {
+        let value = value.try_into().unwrap_or(libc::c_int::MAX);
         // SAFETY: `mallopt` sets a parameter, before any other thread exists.
         unsafe { libc::mallopt(parameter, value) };
     }
@@ -45,11 +57,15 @@ pub fn release_unused() {
     trim_allocator();
 }
 
-/// Gives the queues of this process half of a node's memory limit at most, and returns their memory
-/// after each backlog.
-pub fn manage_queues(limit: Option<u64>) {
-    if let Some(half) = limit.and_then(|bytes| usize::try_from(bytes / 2).ok()) {
-        tidewire_memory::set_budget(half.min(tidewire_memory::budget()));
+/// Fits this process into the memory limit of a node, and returns the memory of its queues after
+/// each backlog.
+pub fn manage(node_limit: Option<u64>) {
+    // A launcher has passed the limit to the process already, but an embedding program has not.
+    if let Some(bytes) = node_limit
+        && bytes < tidewire_memory::limit()
+    {
+        tidewire_memory::lower_limit(bytes);
+        Cache::refit_shared();
     }
 
     static STARTED: Once = Once::new();
@@ -65,13 +81,18 @@ fn return_memory_after_backlogs() {
     // The most that the queues have held since the last trim.
     let mut highest = 0;
     loop {
+        if highest < MIN_RETURNED_BYTES {
+            tidewire_memory::wait_for_backlog();
+        }
         std::thread::sleep(BACKLOG_CHECK_INTERVAL);
         let peak = tidewire_memory::take_peak();
         highest = peak.max(highest);
         // Under a steady load the same memory is soon needed again.
-        if peak < highest / 2 && highest - peak >= MIN_RETURNED_BYTES {
-            trim_allocator();
-            tracing::debug!(bytes = highest - peak, "returned the memory of a backlog");
+        if peak < highest / 2 {
+            if highest - peak >= MIN_RETURNED_BYTES {
+                trim_allocator();
+                tracing::debug!(bytes = highest - peak, "returned the memory of a backlog");
+            }
             highest = peak;
         }
     }

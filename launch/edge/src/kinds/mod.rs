@@ -81,7 +81,7 @@ pub fn only_listens(kind: &str) -> bool {
 
 /// Runs a node until it ends or `stop` is set.
 pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    crate::base::memory::manage_queues(spec.resources.memory);
+    crate::base::memory::manage(spec.resources.memory);
     // Joining the bus imposes these settings too, but bridges and viewers build their participants
     // themselves.
     if joins_bus(&spec.kind) {

@@ -21,6 +21,7 @@ pub mod host_supervisor;
 mod link;
 pub mod load;
 mod logs;
+pub mod memory_share;
 pub mod node_process;
 pub mod outcome;
 pub mod plan;

@@ -13,6 +13,7 @@ use tidewire_resources::host::Abilities;
 use tidewire_resources::{Demand, Reading, Step};
 
 use super::audit::{Audit, QueryFailure};
+use super::memory_share::MemoryShare;
 use super::plan::Program;
 use crate::base::BusSpec;
 use crate::base::control::{FromNode, ToNode};
@@ -92,6 +93,12 @@ pub struct Start {
     pub program: Program,
     pub env: Vec<(String, String)>,
     pub demand: Demand,
+    /// Whether the node must not outrank other programs, since its launch file does not ask for that.
+    #[serde(default)]
+    pub is_guest: bool,
+    /// Launchers of earlier releases send none.
+    #[serde(default)]
+    pub memory: Option<MemoryShare>,
     /// Where the resource manager's steps are published for this node.
     pub bus: Option<BusSpec>,
     /// The node's input files, if it runs on another host.

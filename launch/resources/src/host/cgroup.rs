@@ -8,7 +8,9 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use super::{HostMemory, counter, dir_entries, read};
+use tidewire_memory::cgroup::CgroupLocation;
+
+use super::{counter, dir_entries, read};
 
 /// In v2 a cgroup has either processes or children with limits, so the launcher moves to this leaf.
 const LAUNCHER_LEAF: &str = "tidewire-launcher";
@@ -17,30 +19,8 @@ const LAUNCHER_LEAF: &str = "tidewire-launcher";
 const NODE_GROUP_PREFIX: &str = "tidewire-";
 const MAX_NODE_NAME_CHARS: usize = 100;
 
-/// Version 1 reports "no memory limit" as a number at least this large.
-const UNLIMITED_BYTES: u64 = 1 << 60;
-
 /// The scheduler gives a thread this much more weight for each step down in niceness.
 const WEIGHT_PER_NICE_STEP: f64 = 1.25;
-
-/// The names under which one version of cgroups reports on memory.
-struct MemoryNames {
-    limit_files: &'static [&'static str],
-    usage_file: &'static str,
-    /// The counters in `memory.stat` that make up the page cache.
-    cache_counters: [&'static str; 2],
-}
-
-const V1_MEMORY: MemoryNames = MemoryNames {
-    limit_files: &["memory.limit_in_bytes"],
-    usage_file: "memory.usage_in_bytes",
-    cache_counters: ["total_inactive_file", "total_active_file"],
-};
-const V2_MEMORY: MemoryNames = MemoryNames {
-    limit_files: &["memory.max", "memory.high"],
-    usage_file: "memory.current",
-    cache_counters: ["inactive_file", "active_file"],
-};
 
 /// The period of a CPU quota.
 const QUOTA_PERIOD_US: u64 = 100_000;
@@ -49,7 +29,6 @@ const QUOTA_PERIOD_US: u64 = 100_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CgroupHierarchy {
     dir: PathBuf,
-    mount_point: PathBuf,
     controller: &'static str,
     pub is_v2: bool,
 }
@@ -57,44 +36,16 @@ pub(crate) struct CgroupHierarchy {
 impl CgroupHierarchy {
     /// Finds the hierarchy of the controller `cpu` or `memory`.
     pub fn of(controller: &'static str) -> Option<Self> {
-        Self::find(controller, &read("/proc/self/cgroup"), &read("/proc/self/mountinfo"))
+        CgroupLocation::of(controller).map(|location| Self::at(controller, location))
     }
 
-    /// Takes the texts of `/proc/self/cgroup` and `/proc/self/mountinfo`.
-    fn find(controller: &'static str, memberships: &str, mounts: &str) -> Option<Self> {
-        let membership = Membership::find(controller, memberships)?;
-        mounts.lines().find_map(|line| Self::in_mount(controller, &membership, line))
-    }
-
-    /// Locates our cgroup in one mount, if that is of the right hierarchy and contains it.
-    fn in_mount(controller: &'static str, membership: &Membership, line: &str) -> Option<Self> {
-        // proc_pid_mountinfo(5): `ID PARENT DEVICE ROOT MOUNT_POINT … - TYPE SOURCE OPTIONS`.
-        let (mount, filesystem) = line.split_once(" - ")?;
-        let mount: Vec<&str> = mount.split(' ').collect();
-        let filesystem: Vec<&str> = filesystem.split(' ').collect();
-        let [_, _, _, root, mount_point, ..] = mount[..] else { return None };
-
-        let is_v2 = membership.is_v2;
-        let has_controller = match filesystem[..] {
-            ["cgroup2", ..] => is_v2,
-            ["cgroup", _, options, ..] => !is_v2 && comma_list_has(options, controller),
-            _ => false,
-        };
-        if !has_controller {
-            return None;
-        }
-
-        let mut relative = Path::new(membership.path).strip_prefix(root).ok()?;
+    fn at(controller: &'static str, location: CgroupLocation) -> Self {
+        let CgroupLocation { mut dir, is_v2, .. } = location;
         // This process, or its parent, may have moved into the leaf already.
-        if relative.ends_with(LAUNCHER_LEAF) {
-            relative = relative.parent().unwrap_or(relative);
+        if dir.ends_with(LAUNCHER_LEAF) {
+            dir.pop();
         }
-        // A cgroup outside of our cgroup namespace cannot be reached through the mount.
-        if relative.starts_with("..") {
-            return None;
-        }
-        let mount_point = PathBuf::from(mount_point);
-        Some(Self { dir: mount_point.join(relative), mount_point, controller, is_v2 })
+        Self { dir, controller, is_v2 }
     }
 
     fn lists_controller(&self, file: &str) -> bool {
@@ -196,49 +147,6 @@ impl CgroupHierarchy {
         write(group.dir.join("cgroup.procs"), pid)?;
         Ok(group)
     }
-
-    /// Returns the lowest memory limit and the lowest headroom of our cgroup and its ancestors.
-    pub fn memory_headroom(&self) -> Option<HostMemory> {
-        let cgroups = self.dir.ancestors().take_while(|dir| dir.starts_with(&self.mount_point));
-        cgroups.filter_map(|dir| self.memory_headroom_in(dir)).reduce(HostMemory::tighter)
-    }
-
-    /// Returns `None` for a cgroup without a limit.
-    fn memory_headroom_in(&self, dir: &Path) -> Option<HostMemory> {
-        let names = if self.is_v2 { V2_MEMORY } else { V1_MEMORY };
-        let limit =
-            names.limit_files.iter().filter_map(|file| read_number(dir.join(file))).min()?;
-        if limit >= UNLIMITED_BYTES {
-            return None;
-        }
-
-        // The kernel can reclaim the page cache, so it counts as available.
-        let cache = sum_memory_counters(dir, names.cache_counters);
-        let used = read_number(dir.join(names.usage_file))?.saturating_sub(cache);
-        Some(HostMemory { total: limit, available: limit.saturating_sub(used) })
-    }
-}
-
-/// A line of `/proc/self/cgroup`, which has the form `ID:CONTROLLERS:PATH`: see cgroups(7).
-struct Membership<'a> {
-    controllers: &'a str,
-    path: &'a str,
-    is_v2: bool,
-}
-
-impl<'a> Membership<'a> {
-    /// A host may have both versions. A controller that a v1 hierarchy has is then missing in v2.
-    fn find(controller: &str, text: &'a str) -> Option<Self> {
-        let mut lines = text.lines().filter_map(Self::parse);
-        let v1 = lines.clone().find(|line| comma_list_has(line.controllers, controller));
-        v1.or_else(|| lines.find(|line| line.is_v2))
-    }
-
-    fn parse(line: &'a str) -> Option<Self> {
-        let (_id, rest) = line.split_once(':')?;
-        let (controllers, path) = rest.split_once(':')?;
-        Some(Self { controllers, path, is_v2: controllers.is_empty() })
-    }
 }
 
 /// The cgroup of one node. It is removed when dropped, if its processes have ended.
@@ -339,17 +247,9 @@ fn is_undelegated_unit(unit: &str) -> bool {
     properties.contains(&"LoadState=loaded") && properties.contains(&"Delegate=no")
 }
 
-fn comma_list_has(list: &str, word: &str) -> bool {
-    list.split(',').any(|item| item == word)
-}
-
 fn sum_memory_counters(dir: &Path, names: [&str; 2]) -> u64 {
     let stat = read(dir.join("memory.stat"));
     names.iter().filter_map(|name| counter(&stat, name)).sum()
-}
-
-fn read_number(path: PathBuf) -> Option<u64> {
-    read(path).trim().parse().ok()
 }
 
 /// Writes a setting. It never creates a file, since a missing one is an unsupported limit.
@@ -372,7 +272,8 @@ mod tests {
     #[test]
     fn our_own_group_is_found_wherever_it_is_mounted() {
         let dir = |groups, mounts| {
-            CgroupHierarchy::find("cpu", groups, mounts).map(|found| (found.dir, found.is_v2))
+            let found = CgroupHierarchy::at("cpu", CgroupLocation::find("cpu", groups, mounts)?);
+            Some((found.dir, found.is_v2))
         };
         let service = Some(("/sys/fs/cgroup/system.slice/a.service".into(), true));
         assert_eq!(dir("0::/system.slice/a.service\n", V2), service);
@@ -383,29 +284,5 @@ mod tests {
             (dir("0::/../outside\n", V2), dir("0::/\n", ""), dir("", V2)),
             (None, None, None)
         );
-    }
-
-    #[test]
-    fn the_tightest_ancestor_limit_counts_and_the_page_cache_is_free() {
-        let top = tempfile::tempdir().unwrap();
-        let dir = top.path().join("a/b");
-        fs::create_dir_all(&dir).unwrap();
-        let hierarchy = CgroupHierarchy {
-            dir,
-            mount_point: top.path().into(),
-            controller: "memory",
-            is_v2: true,
-        };
-        assert_eq!(hierarchy.memory_headroom(), None);
-        let stat = "anon 500\ninactive_file 200\nactive_file 100\n";
-        for (file, text) in [
-            ("b/memory.max", "max\n"),
-            ("memory.max", "1000\n"),
-            ("memory.current", "900\n"),
-            ("memory.stat", stat),
-        ] {
-            fs::write(top.path().join("a").join(file), text).unwrap();
-        }
-        assert_eq!(hierarchy.memory_headroom(), Some(HostMemory { total: 1000, available: 400 }));
     }
 }

@@ -5,18 +5,16 @@
 
 use std::time::Instant;
 
-use super::cgroup::CgroupHierarchy;
+use tidewire_memory::cgroup::CgroupLocation;
+
 use super::{HostMemory, counter, read, sched};
 use crate::Load;
-
-/// If the kernel does not report its memory, this much is assumed, so that there is no shortage.
-const UNKNOWN_MEMORY_BYTES: u64 = 1 << 50;
 
 pub(crate) struct LoadGauge {
     allowed_cpus: Vec<usize>,
     /// How many CPUs nodes may use. Under a quota, that is fewer than they may run on.
     processors: f64,
-    memory_hierarchy: Option<CgroupHierarchy>,
+    memory_cgroup: Option<CgroupLocation>,
     last: KernelCounters,
 }
 
@@ -25,7 +23,7 @@ impl LoadGauge {
         let allowed_cpus = sched::allowed_cpus();
         let processors = std::thread::available_parallelism().map_or(1, usize::from) as f64;
         let last = KernelCounters::read(&allowed_cpus);
-        Self { allowed_cpus, processors, memory_hierarchy: CgroupHierarchy::of("memory"), last }
+        Self { allowed_cpus, processors, memory_cgroup: CgroupLocation::of("memory"), last }
     }
 
     /// Returns the load since the last call, during which the nodes consumed `used_cpus`.
@@ -53,15 +51,7 @@ impl LoadGauge {
 
     /// Returns the memory of the machine, or of our cgroup where that has less.
     pub fn memory(&self) -> HostMemory {
-        let meminfo = read("/proc/meminfo");
-        let machine = HostMemory {
-            total: meminfo_bytes(&meminfo, "MemTotal:"),
-            available: meminfo_bytes(&meminfo, "MemAvailable:"),
-        };
-        match self.memory_hierarchy.as_ref().and_then(CgroupHierarchy::memory_headroom) {
-            Some(cgroup) => machine.tighter(cgroup),
-            None => machine,
-        }
+        HostMemory::within(self.memory_cgroup.as_ref())
     }
 }
 
@@ -115,10 +105,6 @@ impl KernelCounters {
 
 pub(crate) fn has_swap() -> bool {
     counter(&read("/proc/meminfo"), "SwapTotal:").is_some_and(|kib| kib > 0)
-}
-
-fn meminfo_bytes(meminfo: &str, name: &str) -> u64 {
-    counter(meminfo, name).map_or(UNKNOWN_MEMORY_BYTES, |kib| kib << 10)
 }
 
 /// Returns for how long some task has been stalled on a resource, if the kernel reports it.

@@ -12,21 +12,8 @@ use std::path::Path;
 
 pub use abilities::{Abilities, Groups};
 pub use findings::{Finding, Means};
-
-/// The memory of the host, or of the container that this process runs in, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct HostMemory {
-    pub total: u64,
-    /// What can still be used without swapping.
-    pub available: u64,
-}
-
-impl HostMemory {
-    /// Combines two limits that both apply.
-    fn tighter(self, other: Self) -> Self {
-        Self { total: self.total.min(other.total), available: self.available.min(other.available) }
-    }
-}
+pub(crate) use tidewire_memory::host::HostMemory;
+use tidewire_memory::host::{counter, read};
 
 /// Lets child processes create cgroups. Under cgroup v2 this moves the process into a leaf.
 pub fn delegate_cgroups() {
@@ -34,22 +21,6 @@ pub fn delegate_cgroups() {
         // The children detect for themselves what is unavailable.
         let _ = hierarchy.open();
     }
-}
-
-/// Reads a file of `/proc` or `/sys`; empty if it is missing, or its process has ended.
-fn read(path: impl AsRef<Path>) -> String {
-    std::fs::read_to_string(path).unwrap_or_default()
-}
-
-/// The number after `name` at the start of a line.
-fn counter(text: &str, name: &str) -> Option<u64> {
-    text.lines().find_map(|line| {
-        let mut words = line.split_whitespace();
-        if words.next()? != name {
-            return None;
-        }
-        words.next()?.parse().ok()
-    })
 }
 
 /// Lists a folder, and skips whatever cannot be read.

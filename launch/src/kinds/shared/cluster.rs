@@ -17,6 +17,7 @@ use tidewire_cluster::{
 use tidewire_edge::base::{Usage, output};
 use tidewire_edge::kinds::params::OptionError;
 use tidewire_edge::kinds::shared::cluster::ClusterParams;
+use tidewire_memory::Share as MemoryShare;
 use tidewire_server::SavedBoards;
 use tidewire_server::tokens::Tokens;
 use tidewire_store::replication::shards::Share;
@@ -31,7 +32,7 @@ const RESOLVE_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 // In a cluster the Raft log makes rows durable, so the store's journal may commit less often.
 const CLUSTER_COMMIT_INTERVAL: Duration = Duration::from_millis(200);
-const CLUSTER_COMMIT_BYTES: usize = 16 << 20;
+const CLUSTER_COMMIT_MEMORY: MemoryShare = MemoryShare::one_in(64).at_most(16 << 20);
 
 /// What `tidewire_cluster` calls the first group, unless the user names it.
 const DEFAULT_GROUP: &str = "a";
@@ -140,7 +141,7 @@ pub fn store_options(params: &ClusterParams) -> StoreOptions {
     let mut options = StoreOptions::default();
     if !params.is_alone() {
         options.commit_interval = CLUSTER_COMMIT_INTERVAL;
-        options.commit_bytes = CLUSTER_COMMIT_BYTES;
+        options.commit_bytes = CLUSTER_COMMIT_MEMORY.bytes();
     }
     options
 }

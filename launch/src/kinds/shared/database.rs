@@ -87,7 +87,7 @@ pub fn open(spec: &NodeSpec, config: DatabaseConfig) -> anyhow::Result<Database>
     // This installs the files that another member may have sent, so it precedes the opening.
     Cluster::prepare_tiered(dir, TIERS)?;
     let verb = if records_topics { "record into" } else { "serve" };
-    let store = store::open(spec, dir, cluster::store_options(&replication), config.commit_ms)
+    let store = store::open(dir, cluster::store_options(&replication), config.commit_ms)
         .with_context(|| format!("cannot {verb} {}", dir.display()))?;
 
     let own_options = OwnOptions {
@@ -125,11 +125,7 @@ pub fn open(spec: &NodeSpec, config: DatabaseConfig) -> anyhow::Result<Database>
     };
 
     let view = cluster.as_ref().map(Cluster::view);
-    let listener = listener.map(|listener| {
-        listener
-            .with_memory_limit(spec.resources.memory)
-            .in_cluster(view)
-            .with_units(settings.rules.clone())
-    });
+    let listener =
+        listener.map(|listener| listener.in_cluster(view).with_units(settings.rules.clone()));
     Ok(Database { background, cluster, store, settings, listener })
 }

@@ -14,7 +14,6 @@ use tidewire_bus::Participant;
 use tidewire_cluster::{SHARDS, View};
 use tidewire_edge::base::edition;
 use tidewire_edge::kinds::shared::access::{Access, HttpAddress};
-use tidewire_edge::kinds::shared::memory_limit::fraction;
 use tidewire_edge::kinds::shared::snapshots;
 use tidewire_server::bus::Bus;
 use tidewire_server::tokens::Tokens;
@@ -61,15 +60,6 @@ pub struct HttpListener {
 }
 
 impl HttpListener {
-    /// Limits requests and responses to what fits into the node's memory limit.
-    pub fn with_memory_limit(mut self, memory: Option<u64>) -> Self {
-        let options = &mut self.options;
-        options.max_request_bytes = fraction(memory, 16, options.max_request_bytes);
-        options.max_waiting_bytes = fraction(memory, 8, options.max_waiting_bytes);
-        options.max_answer_bytes = fraction(memory, 8, options.max_answer_bytes);
-        self
-    }
-
     /// Lets the server reach its cluster, and the alerts find out which member leads.
     pub fn in_cluster(mut self, view: Option<View>) -> Self {
         self.alerts.cluster = view.clone();

@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidewire_influxql::SourceError;
+use tidewire_memory::Share as MemoryShare;
 use tidewire_store::replication::shards::Share;
 use tidewire_store::rollups::{Basis, Built, Ranges};
 use tidewire_store::{Batch, Rollup, Store, StoreError, TableName, Tables};
@@ -25,7 +26,7 @@ const BATCH_ROWS: usize = 1 << 14;
 const MAX_RETRIES: usize = 20;
 
 /// The memory for prefetched samples.
-const PREFETCH_BYTES: usize = 64 << 20;
+const PREFETCH_MEMORY: MemoryShare = MemoryShare::one_in(16).at_most(64 << 20);
 
 pub(super) struct BuildJob {
     /// The index of the job's source in [`JobRunner::outcomes`].
@@ -139,7 +140,7 @@ impl JobRunner<'_> {
 
         let source_is_gone = || Ok(Some(DiffResult::default()));
         let Some(table) = catalog.open(&job.table) else { return source_is_gone() };
-        let Some(rows) = table.series(PREFETCH_BYTES)? else { return source_is_gone() };
+        let Some(rows) = table.series(PREFETCH_MEMORY.bytes())? else { return source_is_gone() };
         let Some(marks) = tables.marks().get(source) else { return source_is_gone() };
 
         let expired = if self.open.store.is_replicated() && tables.is_away(&job.times) {

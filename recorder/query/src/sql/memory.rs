@@ -17,7 +17,8 @@ pub use tidewire_log::files::spill_directory;
 
 use crate::error::QueryError;
 
-/// The default limit is at least this, which is enough for every statement on a short recording.
+/// The default limit is at least this even if little is free, since every statement on a short
+/// recording fits into it.
 const MIN_MEMORY_BYTES: usize = 64 << 20;
 
 /// The prefix of a spill directory's name.
@@ -109,36 +110,11 @@ fn name_starts_with(entry: &DirEntry, prefix: &str) -> bool {
     entry.file_name().to_string_lossy().starts_with(prefix)
 }
 
-/// Half of the available memory, within the limits of the cgroup.
+/// Half of the available memory, within the limit of the process.
 pub(crate) fn default_memory() -> usize {
-    let free = available_bytes(&read_or_empty("/proc/meminfo"));
-    let usable = free.unwrap_or(usize::MAX).min(cgroup_limit().unwrap_or(usize::MAX));
-    (usable / 2).max(MIN_MEMORY_BYTES)
-}
-
-/// The tightest memory limit of this process's cgroup and of those above it.
-fn cgroup_limit() -> Option<usize> {
-    let root = Path::new("/sys/fs/cgroup");
-    let memberships = read_or_empty("/proc/self/cgroup");
-    let group = memberships.lines().find_map(|line| line.strip_prefix("0::/"));
-    let group = root.join(group.unwrap_or_default());
-
-    let groups = group.ancestors().take_while(|dir| dir.starts_with(root));
-    let v2_files = groups.map(|dir| dir.join("memory.max"));
-    let v1_file = root.join("memory/memory.limit_in_bytes");
-    // A group without a limit says `max`, or has no such file.
-    v2_files.chain([v1_file]).filter_map(|file| read_or_empty(file).trim().parse().ok()).min()
-}
-
-fn read_or_empty(path: impl AsRef<Path>) -> String {
-    fs::read_to_string(path).unwrap_or_default()
-}
-
-/// What `/proc/meminfo` says a new program can have.
-fn available_bytes(meminfo: &str) -> Option<usize> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
-    let kibibytes: usize = line.trim().strip_suffix(" kB")?.parse().ok()?;
-    Some(kibibytes << 10)
+    let wanted = (tidewire_memory::available() / 2).max(MIN_MEMORY_BYTES as u64);
+    let most = tidewire_memory::imposed_limit().map_or(u64::MAX, |limit| limit / 2);
+    usize::try_from(wanted.min(most)).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]
@@ -166,8 +142,7 @@ mod tests {
 
     #[test]
     fn the_default_follows_the_available_memory() {
-        assert_eq!(available_bytes("MemTotal: 9 kB\nMemAvailable:   24 kB\n"), Some(24 << 10));
-        let all = available_bytes(&fs::read_to_string("/proc/meminfo").unwrap()).unwrap();
+        let all = tidewire_memory::available() as usize;
         assert!(
             default_memory() >= MIN_MEMORY_BYTES && default_memory() <= all.max(MIN_MEMORY_BYTES),
             "{} of {all}",

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidewire_memory::Share;
 
 use super::error::StoreError;
 use crate::files::{Files, OsFiles};
@@ -83,7 +84,15 @@ const MAX_PERIOD_SECONDS: u64 = 366 * 86_400;
 /// The upper limit of [`StoreOptions::block_bytes`].
 const MAX_BLOCK_BYTES: usize = 256 << 20;
 
-/// How a [`Store`](crate::Store) batches, buffers and syncs its writes.
+const COMMIT_MEMORY: Share = Share::one_in(64).at_most(4 << 20);
+const BACKLOG_MEMORY: Share = Share::one_in(16).at_most(64 << 20);
+const UNSEALED_MEMORY: Share = Share::one_in(6).at_most(256 << 20);
+
+/// Recovery and readers hold one segment of the journal in memory at a time.
+const SEGMENT_SIZE: Share = Share::one_in(32).at_most(32 << 20);
+
+/// How a [`Store`](crate::Store) batches, buffers and syncs its writes. The default sizes fit the
+/// memory limit of the process.
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
     /// Longest time a sample waits in memory before its group commit starts.
@@ -128,10 +137,10 @@ impl Default for StoreOptions {
     fn default() -> Self {
         Self {
             commit_interval: Duration::from_millis(10),
-            commit_bytes: 4 << 20,
-            max_backlog_bytes: 64 << 20,
-            max_unsealed_bytes: 256 << 20,
-            segment_bytes: 32 << 20,
+            commit_bytes: COMMIT_MEMORY.bytes(),
+            max_backlog_bytes: BACKLOG_MEMORY.bytes(),
+            max_unsealed_bytes: UNSEALED_MEMORY.bytes(),
+            segment_bytes: SEGMENT_SIZE.bytes() as u64,
             period: Duration::from_secs(3600),
             partition: PartitionBy::Point,
             block_bytes: 64 << 10,
@@ -139,7 +148,7 @@ impl Default for StoreOptions {
             shard_interval: Duration::from_secs(5),
             map_bytes: 16 << 30,
             max_open_shards: 128,
-            min_free_bytes: 64 << 20,
+            min_free_bytes: tidewire_log::disk::RESERVE_BYTES,
             fsync: true,
             files: Arc::new(OsFiles),
         }

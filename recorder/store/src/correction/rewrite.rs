@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
+use tidewire_memory::Share;
 use tidewire_table::{
     Batch, Cells, Column, Layer, Piece, ReadRequest, Table, TableView, arrival, part,
 };
@@ -20,7 +21,7 @@ use crate::rows::{RowFile, table_error};
 
 /// New tags change the order of rows, so they are sorted in memory. Each portion of this size
 /// becomes a file.
-const PORTION_BYTES: usize = 64 << 20;
+const PORTION_MEMORY: Share = Share::one_in(16).at_most(64 << 20);
 
 /// A row takes this much for its time and its series.
 const ROW_BYTES: usize = 12;
@@ -92,7 +93,7 @@ impl<'s> Replacement<'s> {
                 return ControlFlow::Break(());
             }
             portion.add(series, piece);
-            if portion.bytes >= PORTION_BYTES {
+            if portion.bytes >= PORTION_MEMORY.bytes() {
                 let full = std::mem::replace(&mut portion, Portion::new(view, edit));
                 written = self.write(old, full.batch);
             }

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use tidewire_memory::Share;
 
 use super::block::by_instance::BlockLimit;
 use super::block::encode::Sealed;
@@ -21,7 +22,7 @@ use crate::journal::record::SampleHead;
 pub const BLOCK_PERIOD_NS: i64 = 32 * DAY;
 
 /// The capacity of the empty buffers that are kept for new blocks.
-const MAX_SPARE_BYTES: usize = 32 << 20;
+const SPARE_MEMORY: Share = Share::one_in(32).at_most(32 << 20);
 
 /// A buffered sample takes this many bytes besides its payload, in the other arrays of its block.
 const SAMPLE_OVERHEAD: usize = 61;
@@ -238,7 +239,7 @@ impl SampleBuffers {
         flush.unencoded -= 1;
         flush.encoded.push((rows.series, sealed));
 
-        if !rows.is_shared() && self.spare_bytes + capacity(&rows) <= MAX_SPARE_BYTES {
+        if !rows.is_shared() && self.spare_bytes + capacity(&rows) <= SPARE_MEMORY.bytes() {
             self.spare_bytes += capacity(&rows);
             self.spare.push(rows);
         }

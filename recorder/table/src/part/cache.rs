@@ -11,6 +11,7 @@ use std::sync::{Arc, LazyLock};
 
 use hashbrown::DefaultHashBuilder;
 use parking_lot::Mutex;
+use tidewire_memory::Share;
 
 use super::table::BlockRows;
 use crate::cells::Cells;
@@ -57,9 +58,11 @@ pub struct Cache {
     generations: Arc<Mutex<Generations>>,
 }
 
+const SHARED_MEMORY: Share = Share::one_in(8).at_most(Cache::SHARED_BYTES);
+
 /// The memory of all caches made by [`Cache::shared`].
 static SHARED: LazyLock<Arc<Mutex<Generations>>> =
-    LazyLock::new(|| Generations::new(Cache::SHARED_BYTES));
+    LazyLock::new(|| Generations::new(SHARED_MEMORY.bytes()));
 
 type Generation = HashMap<EntryKey, Decoded, DefaultHashBuilder>;
 
@@ -82,7 +85,8 @@ pub struct CacheLookups {
 }
 
 impl Cache {
-    /// The default limit of all shared caches of a process: see [`Cache::limit_shared`].
+    /// The default limit of all shared caches of a process that has ample memory: see
+    /// [`Cache::limit_shared`].
     pub const SHARED_BYTES: usize = 512 << 20;
 
     /// A cache with a byte limit of its own.
@@ -99,6 +103,11 @@ impl Cache {
     /// Sets the byte limit of all shared caches of this process, and empties them.
     pub fn limit_shared(bytes: usize) {
         *SHARED.lock() = Generations { capacity: bytes, ..Generations::default() };
+    }
+
+    /// Fits all shared caches into a memory limit of the process that has changed.
+    pub fn refit_shared() {
+        Self::limit_shared(SHARED_MEMORY.bytes());
     }
 
     /// The lookups of all caches that share its memory.

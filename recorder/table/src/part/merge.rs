@@ -9,6 +9,8 @@ use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
+use tidewire_memory::Share;
+
 use super::{PartTable, PartWriter};
 use crate::cells::Cells;
 use crate::error::TableError;
@@ -20,7 +22,7 @@ use crate::view::{Layer, Piece, ReadRequest, TableView};
 /// About this many rows are in memory at a time.
 const MAX_RUN_ROWS: u64 = 1 << 19;
 /// Wide rows reach this limit first.
-const MAX_RUN_BYTES: u64 = 256 << 20;
+const RUN_MEMORY: Share = Share::one_in(32).at_most(256 << 20);
 /// A run of up to so many cells is not divided for being sparse: its receiver has work for each
 /// column of each run.
 const MAX_SPARSE_RUN_CELLS: usize = 1 << 20;
@@ -63,7 +65,8 @@ pub fn merge_runs(
     take: &mut dyn FnMut(Run) -> ControlFlow<()>,
 ) -> Result<(), TableError> {
     let extents = series_extents(&layers);
-    let max_rows = MAX_RUN_ROWS.min(MAX_RUN_BYTES / widest_row_bytes(&layers)?).max(1);
+    let max_bytes = RUN_MEMORY.bytes() as u64;
+    let max_rows = MAX_RUN_ROWS.min(max_bytes / widest_row_bytes(&layers)?).max(1);
     let mut file_order: Vec<u32> = extents.keys().copied().collect();
     table.series.read().sort(&mut file_order);
     let view = TableView::columns(table.clone(), layers);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parquet::errors::ParquetError;
+use tidewire_memory::Share;
 use tidewire_table::part::{Cache, Part, PartWriter, ReadAt, Without, merge_runs};
 use tidewire_table::{Batch, Layer, Registry, Run, Table, TableError, TableName};
 
@@ -20,7 +21,7 @@ use super::{
 };
 
 /// The limit for the decoded columns of a file that [`open_tables`] opens.
-const COLUMN_CACHE_BYTES: usize = 32 << 20;
+const COLUMN_CACHE: Share = Share::one_in(32).at_most(32 << 20);
 
 /// Rows encoded as an object.
 pub struct EncodedRows {
@@ -144,7 +145,7 @@ pub fn decode(object: Bytes, table: &TableName, seq: u64) -> Result<Vec<u8>, Par
 /// Opens the tables of a data file, apart from the store's registry and cache.
 pub fn open_tables(file: Arc<dyn ReadAt>) -> Result<Vec<(Arc<Table>, Layer)>, TableError> {
     let registry = Registry::default();
-    let cache = Arc::new(Cache::new(COLUMN_CACHE_BYTES));
+    let cache = Arc::new(Cache::new(COLUMN_CACHE.bytes()));
     // The file is alone in its cache, so any file number will do.
     let part = Part::read(Path::new("object"), file, 1, &registry, cache)?;
     Ok(part

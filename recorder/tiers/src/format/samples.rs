@@ -9,6 +9,7 @@ use bytes::Bytes;
 use parquet::errors::ParquetError;
 use parquet::file::metadata::KeyValue;
 use tidewire_idl::{InstanceState, Sample};
+use tidewire_memory::Share;
 use tidewire_store::volumes::{Present, SeriesSummary, Topic};
 use tidewire_store::{StoreError, TopicMeta};
 
@@ -23,7 +24,7 @@ use super::{
 const TOPIC_KEY: &str = "tidewire:topic";
 
 /// Samples can be large, so an object also ends with the batch that brings it to this size.
-const MAX_OBJECT_BYTES: usize = 64 << 20;
+const OBJECT_SIZE: Share = Share::one_in(16).at_most(64 << 20);
 
 /// Samples encoded as an object.
 pub struct EncodedSamples {
@@ -150,7 +151,7 @@ impl OpenSampleObject {
 
     fn is_full(&self) -> bool {
         let bytes = self.writer.bytes_written() + self.writer.in_progress_size();
-        self.summary.fingerprint.samples() >= MAX_OBJECT_ROWS || bytes >= MAX_OBJECT_BYTES
+        self.summary.fingerprint.samples() >= MAX_OBJECT_ROWS || bytes >= OBJECT_SIZE.bytes()
     }
 }
 

@@ -76,14 +76,14 @@ impl Database for StoreAlone {
         params.refuse_full_only_keys()
     }
 
-    fn open(spec: &NodeSpec, params: &Params) -> anyhow::Result<Self> {
+    fn open(_: &NodeSpec, params: &Params) -> anyhow::Result<Self> {
         let dir = &params.dir;
         if shards::is_member(dir) {
             bail!("{} belongs to a cluster, and {}", dir.display(), edition::lacks("clusters"));
         }
         shards::refuse_share(dir, "record into another folder")?;
 
-        let store = store::open(spec, dir, StoreOptions::default(), params.commit_ms)
+        let store = store::open(dir, StoreOptions::default(), params.commit_ms)
             .with_context(|| format!("cannot record into {}", dir.display()))?;
         store.declare_events(params.events.clone());
         let scrub = Scrub::start(&store).context("cannot start the scrub")?;

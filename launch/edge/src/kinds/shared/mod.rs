@@ -5,7 +5,6 @@
 
 pub mod access;
 pub mod cluster;
-pub mod memory_limit;
 pub mod retention;
 pub mod snapshots;
 pub mod store;

@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_store::{Store, StoreError, StoreOptions};
 
-use super::memory_limit;
-use crate::base::{NodeSpec, Stop, edition};
+use crate::base::{Stop, edition};
 
 /// A wait for the last users of a store is logged after this time.
 const USUAL_RELEASE_TIME: Duration = Duration::from_secs(2);
@@ -24,19 +23,21 @@ pub enum AfterClose {
     Reopen,
 }
 
-/// Opens a recording within the node's memory limit. `commit_ms` overrides the interval of group
-/// commits.
+/// Opens a recording. `commit_ms` overrides the interval of group commits, each of which is then
+/// synced.
 pub fn open(
-    spec: &NodeSpec,
     dir: &Path,
-    options: StoreOptions,
+    mut options: StoreOptions,
     commit_ms: Option<u64>,
 ) -> anyhow::Result<Store> {
-    let mut options = memory_limit::fit(options, spec.resources.memory);
     if let Some(commit_ms) = commit_ms {
         options.commit_interval = Duration::from_millis(commit_ms);
     }
-    Ok(Store::open_tiered(dir, options, edition::current().tier_access(dir)?)?)
+    let store = Store::open_tiered(dir, options, edition::current().tier_access(dir)?)?;
+    if commit_ms.is_none() {
+        store.sync_every(tidewire_log::sync::interval());
+    }
+    Ok(store)
 }
 
 /// Closes a store, or syncs it if it is still shared. Either way all its data is on disk.

@@ -146,6 +146,12 @@ impl NodeProcess {
         let is_remote = config.timeout.is_some();
         let log = if is_remote { Some(open_at_end(&log_path)?) } else { None };
 
+        // This comes first, so that the node's own `env` overrides it.
+        if let Some(share) = &start.memory
+            && let Some(bytes) = share.limit(tidewire_memory::imposed_limit())
+        {
+            command.env(tidewire_memory::LIMIT_VARIABLE, format!("{bytes}B"));
+        }
         command
             .envs(start.env.iter().cloned())
             .env(control::SOCKET_ENV, socket)

@@ -30,8 +30,9 @@ pub use self::hosts::SupervisedHost;
 pub use self::node::{FailureCount, NodeState, SupervisedNode};
 use super::file_staging::Folders;
 use super::link::LinkEvent;
-use super::logs;
-use super::plan::{Plan, Program};
+use super::{demand, logs};
+use super::memory_share::{MemoryClaim, MemoryShare};
+use super::plan::{NodePlan, Plan, Program};
 use super::protocol::{End, HostEvent, Management, Request, Start};
 use crate::base::control::{self, FromNode, ToNode};
 use crate::base::neighbour::Neighbourhood;
@@ -98,14 +99,15 @@ impl Supervisor {
         })
     }
 
-    /// Starts the nodes that are due, and handles events for at most `timeout`. Returns `true` when
-    /// the user asked to stop.
+    /// Starts the nodes that are due, and handles events for at most `timeout`, or until a node
+    /// changes its state. Returns `true` when the user asked to stop.
     pub fn turn(&mut self, timeout: Duration) -> bool {
         self.check_readiness();
         self.start_due();
         self.send_overview();
 
         let deadline = Instant::now() + timeout;
+        let states = self.states();
         while let Ok(event) = self.events.recv_deadline(deadline) {
             let is_interrupt = self.handle_event(event);
             if is_interrupt {
@@ -113,11 +115,15 @@ impl Supervisor {
             }
             self.start_due();
             // A backlog of events must not hold up the clock.
-            if Instant::now() >= deadline {
+            if Instant::now() >= deadline || self.states() != states {
                 break;
             }
         }
         false
+    }
+
+    fn states(&self) -> Vec<NodeState> {
+        self.nodes.iter().map(|node| node.state).collect()
     }
 
     /// Sends the overview of all nodes to recorders that have a dashboard.
@@ -288,11 +294,14 @@ impl Supervisor {
             }
         }
 
+        let memory = self.memory_share(&plan, host);
         let mut start = Start {
             node: plan.name,
             program: plan.program,
             env: plan.env,
             demand: plan.demand,
+            is_guest: !demand::asks_for_priority(&plan.declared_demand),
+            memory: Some(memory),
             bus: plan.bus,
             files: Vec::new(),
         };
@@ -300,6 +309,16 @@ impl Supervisor {
             self.folders.pack(&mut start)?;
         }
         Ok(start)
+    }
+
+    /// Each node that may run on the host counts, since a limit cannot shrink when one moves there.
+    fn memory_share(&self, node: &NodePlan, host: usize) -> MemoryShare {
+        let plans = self.nodes.iter().map(|other| &other.plan);
+        let neighbours = plans.filter(|other| other.hosts.contains(&self.hosts[host].name));
+        MemoryShare {
+            claim: MemoryClaim::of(node),
+            all_claims: neighbours.map(MemoryClaim::of).collect(),
+        }
     }
 
     fn guid_prefix_if_elsewhere(&self, recorder: &str, host: usize) -> Option<&str> {
@@ -369,6 +388,7 @@ impl Supervisor {
                 self.mark_ready(index);
             }
             FromNode::Stats(report) | FromNode::Final(report) => {
+                self.nodes[index].report_pace.observe(&report);
                 self.nodes[index].report = report;
                 self.nodes[index].reported = Instant::now();
             }

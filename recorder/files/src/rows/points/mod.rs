@@ -10,6 +10,7 @@ use std::path::Path;
 
 use tidewire_line::export::{Context, Export, Part, is_directive};
 use tidewire_line::shown;
+use tidewire_memory::Share;
 use tidewire_points::{Format, Heads, PointError, Reader, TOO_OLD, Target};
 use tidewire_store::Batch;
 
@@ -21,7 +22,7 @@ use text::{LINES_PER_PIECE, PointText, TextPiece};
 
 /// A batch is written after so many lines or bytes of text.
 const BATCH_LINES: u64 = 100_000;
-const BATCH_BYTES: usize = 64 << 20;
+const BATCH_MEMORY: Share = Share::one_in(32).at_most(64 << 20);
 
 /// The parser takes this for the present, and gives it to points without a time. They are then
 /// rejected as too old, since the next import would give them another time.
@@ -191,7 +192,7 @@ impl PointImport<'_, '_> {
 
             batch_bytes += used;
             let batch_lines = self.text.line_number - batch_first_line;
-            if parser.is_full() || batch_lines > BATCH_LINES || batch_bytes > BATCH_BYTES {
+            if parser.is_full() || batch_lines > BATCH_LINES || batch_bytes > BATCH_MEMORY.bytes() {
                 self.write(parser.take(self.sink.new_batch()))?;
                 batch_first_line = self.text.line_number;
                 batch_bytes = 0;

@@ -15,10 +15,11 @@ use hyper::Method;
 use serde::Deserialize;
 use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::Effect;
-use tidewire_influxql::{QueryError, Statement, parse_with};
+use tidewire_influxql::{Options, QueryError, Statement, parse_with};
 use tidewire_query::ReadScope;
 use tidewire_query::influxql::{PartialResult, Stopped};
 
+use crate::answer_memory::Allowance;
 use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, PerRequest, Permission};
 use crate::context::ServerContext;
@@ -123,10 +124,17 @@ async fn execute(
     if let Some(chunk_rows) = output.chunk_rows {
         let (response, documents) = output.stream(chunk_rows, query);
         // The job is not awaited: it goes on in the background, and fills the response's body.
-        drop(permit.run_blocking(move || documents.send(move |sink| job.run(sink))));
+        drop(permit.run_blocking(move || {
+            let mut allowance = job.context.answer_memory.allowance();
+            documents.send(|sink| job.run(&mut allowance, sink));
+        }));
         return Ok(response);
     }
-    permit.run_blocking(move || output.whole(move |sink| job.run(sink))).await?
+    let respond = move || {
+        let mut allowance = job.context.answer_memory.allowance();
+        output.whole(|sink| job.run(&mut allowance, sink))
+    };
+    permit.run_blocking(respond).await?
 }
 
 /// What to do with a statement that has passed authorization.
@@ -147,11 +155,11 @@ struct InfluxQlJob {
 }
 
 impl InfluxQlJob {
-    fn run(self, sink: &mut ResultSink<'_>) {
+    fn run(&self, allowance: &mut Allowance<'_>, sink: &mut ResultSink<'_>) {
         let mut budget = ResponseBudget::new(&self.context.options);
         for (statement, action) in &self.statements {
             let result = match action {
-                StatementAction::Run => self.run_statement(statement, &mut budget),
+                StatementAction::Run => self.run_statement(statement, &mut budget, allowance),
                 StatementAction::Skip => Ok(QueryResult::default()),
             };
             let wants_more = sink(result);
@@ -169,18 +177,26 @@ impl InfluxQlJob {
         &self,
         statement: &Statement,
         budget: &mut ResponseBudget,
+        allowance: &mut Allowance<'_>,
     ) -> Result<QueryResult, QueryError> {
         let is_cancelled = || self.cancellation.is_cancelled();
         if is_cancelled() {
             return Err(QueryError::Read(Stopped.into()));
         }
-        let result = self.context.influx.run_past_damage(
-            statement,
-            self.database.as_deref(),
-            &budget.options(),
-            &self.scope,
-            &is_cancelled,
-        )?;
+        let run = |options: &Options| {
+            let database = self.database.as_deref();
+            self.context.influx.run_past_damage(
+                statement,
+                database,
+                options,
+                &self.scope,
+                &is_cancelled,
+            )
+        };
+        let result = match statement.effect() {
+            Effect::Read => allowance.run(&budget.options(), &is_cancelled, run)?,
+            _ => run(&budget.options())?,
+        };
         budget.spend(require_whole(result, &self.scope)?)
     }
 }

@@ -12,6 +12,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use tidewire_influxql::QueryError;
 use tidewire_influxql::result::{Epoch, QueryResult, chunks, json};
+use tidewire_memory::Share;
 use tokio::sync::mpsc::{Sender, channel};
 
 use crate::api_error::ApiError;
@@ -20,7 +21,7 @@ use crate::request::Parameters;
 use crate::response::{self, MIN_COMPRESSED_BYTES, ResponseBody};
 
 /// Longer documents are not indented: that takes ten times their memory.
-const MAX_PRETTY_BYTES: usize = 16 << 20;
+const MAX_PRETTY: Share = Share::one_in(256).at_most(16 << 20);
 
 const DEFAULT_CHUNK_ROWS: usize = 10_000;
 
@@ -88,7 +89,7 @@ impl OutputOptions {
 
     /// The final bytes of a document, with a line feed.
     fn finish_document(&self, mut json: Vec<u8>) -> Vec<u8> {
-        if self.pretty && json.len() <= MAX_PRETTY_BYTES {
+        if self.pretty && json.len() <= MAX_PRETTY.bytes() {
             let indented = serde_json::from_slice::<serde_json::Value>(&json)
                 .and_then(|value| serde_json::to_vec_pretty(&value));
             json = indented.unwrap_or(json);

@@ -127,11 +127,14 @@ impl FluxJob {
             ..Options::default()
         };
         let is_cancelled = || cancellation.is_cancelled();
+        let mut allowance = context.answer_memory.allowance();
         let mut run_statement = |statement: &Statement, database: &str| {
             let database = (!database.is_empty()).then_some(database);
-            let influx = &context.influx;
+            let run = |options: &Options| {
+                context.influx.run_past_damage(statement, database, options, &scope, &is_cancelled)
+            };
             let PartialResult { result, damage_warnings, .. } =
-                influx.run_past_damage(statement, database, &options, &scope, &is_cancelled)?;
+                allowance.run(&options, &is_cancelled, run)?;
             let mut notes = notes.lock();
             for warning in &damage_warnings {
                 notes.add_damage(warning, scope.is_partial())?;

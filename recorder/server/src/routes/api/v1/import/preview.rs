@@ -12,6 +12,7 @@ use serde_json::Value;
 use tidewire_csv::{Cell, Kind, LABELS};
 use tidewire_files::rows::Survey;
 use tidewire_files::{FileImport, Report};
+use tidewire_memory::Share;
 use tidewire_query::{Engine, QueryError, Table};
 use tidewire_text::quote_identifier;
 
@@ -21,7 +22,7 @@ const SHOWN_ROWS: usize = 8;
 const MAX_SURVEYED_CELLS: usize = 200_000;
 
 /// A preview runs beside the server's own queries, and must not take their memory.
-const QUERY_MEMORY_BYTES: usize = 256 << 20;
+const QUERY_MEMORY: Share = Share::one_in(8).at_most(256 << 20);
 
 /// The beginning of a file's first table.
 #[derive(Serialize)]
@@ -47,7 +48,7 @@ pub fn describe(
     });
     let Some((imported, table)) = first else { return Ok(None) };
 
-    let engine = Engine::open_within(recording, QUERY_MEMORY_BYTES)?;
+    let engine = Engine::open_within(recording, QUERY_MEMORY.bytes())?;
     let tags = engine.table(&table.name)?.tags().unwrap_or_default();
     let name = quote_identifier(&table.name);
     let shown =
