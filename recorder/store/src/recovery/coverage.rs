@@ -5,9 +5,10 @@
 //! a copy of a running recording, or behind an index that has lost its last commits, it may not.
 //! Then a file that is not listed can hold the only copy of rows.
 //!
-//! In this file, `segments` are the contents of the journal's files in order, and a *seq* is the
-//! sequence number of a journal record.
+//! In this file, `segments` are the journal's files in order, and a *seq* is the sequence number
+//! of a journal record.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,7 +19,6 @@ use tidewire_table::part::{Cache, Part};
 use super::index::entry_of_rows;
 use crate::base::{PARTS, StoreError};
 use crate::index::{self, Entry, FileKind, Listing, Volumes};
-use crate::journal::follows;
 use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER};
 use crate::samples::SampleFile;
@@ -28,6 +28,14 @@ use crate::samples::SampleFile;
 pub const LOADING: &str = "loading.tmp";
 
 const UNACKNOWLEDGED: &str = "unacknowledged-";
+
+/// A file of the journal, which may or may not be in memory.
+pub trait SegmentContents {
+    /// The last seq before this segment, unless its header is invalid.
+    fn follows(&self) -> Option<u64>;
+
+    fn bytes(&self) -> Result<Cow<'_, [u8]>, StoreError>;
+}
 
 /// The path of a file that exists while samples are flushed that no journal has. Unlisted sample
 /// files above this file number were never acknowledged, so they may be removed.
@@ -42,8 +50,8 @@ fn marker_number(path: &Path) -> Option<u64> {
 
 /// The last seq before the first segment, if the index does not reach it. The records in between
 /// are missing.
-pub fn gap(listing: &Listing, segments: &[&[u8]]) -> Option<u64> {
-    let before_journal = follows(segments.first()?)?;
+pub fn gap(listing: &Listing, segments: &[impl SegmentContents]) -> Option<u64> {
+    let before_journal = segments.first()?.follows()?;
     let last_flushed = listing.last_row_seq.max(listing.last_sample_seq);
     (before_journal > last_flushed).then_some(before_journal)
 }
@@ -52,7 +60,7 @@ pub fn gap(listing: &Listing, segments: &[&[u8]]) -> Option<u64> {
 pub fn only_copy(
     dir: &Path,
     listing: &Listing,
-    segments: &[&[u8]],
+    segments: &[impl SegmentContents],
 ) -> Result<Option<PathBuf>, StoreError> {
     let listed: HashSet<u64> = listing.parts.iter().map(|entry| entry.number).collect();
     let is_loading = dir.join(PARTS).join(LOADING).exists();
@@ -82,7 +90,7 @@ pub fn only_copy(
             continue;
         }
 
-        if gap(listing, segments).is_some() || !has_records_after(segments, kind, last_flushed) {
+        if gap(listing, segments).is_some() || !has_records_after(segments, kind, last_flushed)? {
             return Ok(Some(path));
         }
     }
@@ -108,10 +116,18 @@ fn is_derived(file: &Entry, listing: &Listing, volumes: &Volumes) -> bool {
 }
 
 /// Whether the journal has records beyond a seq that belong into files of this kind.
-fn has_records_after(segments: &[&[u8]], kind: FileKind, seq: u64) -> bool {
+fn has_records_after(
+    segments: &[impl SegmentContents],
+    kind: FileKind,
+    seq: u64,
+) -> Result<bool, StoreError> {
     let mut found = false;
-    for bytes in segments.iter().filter(|bytes| bytes.len() >= HEADER) {
-        segment::walk(bytes, HEADER, seq, None, |_, record| {
+    for segment in segments {
+        let bytes = segment.bytes()?;
+        if bytes.len() < HEADER {
+            continue;
+        }
+        segment::walk(&bytes, HEADER, seq, None, |_, record| {
             found |= matches!(
                 (record, kind),
                 (Record::Rows { .. }, FileKind::Tables)
@@ -119,5 +135,5 @@ fn has_records_after(segments: &[&[u8]], kind: FileKind, seq: u64) -> bool {
             );
         });
     }
-    found
+    Ok(found)
 }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use tidewire_table::Registry;
 use tidewire_table::part::{Cache, Part};
 
+use super::segments::StoredSegment;
 use super::{Recovery, coverage};
 use crate::base::{INDEX, JOURNAL, LIVE_COPY, Problem, StoreError, StoreOptions, UNLISTED};
 use crate::files::Files;
@@ -24,14 +25,13 @@ use crate::samples::SampleFile;
 
 /// Opens the index and removes unlisted files, which were being written at the crash or had been
 /// replaced. If one of them may hold the only copy of rows, the index is rebuilt instead.
-/// `segments` are the contents of the journal's files.
 pub fn open_index(
     dir: &Path,
     tier: TierAccess,
     options: &StoreOptions,
     registry: &Registry,
     volumes: &Volumes,
-    segments: &[&[u8]],
+    segments: &[StoredSegment],
     report: &mut Recovery,
 ) -> Result<Index, StoreError> {
     let listing = match Listing::read(dir) {
@@ -71,7 +71,7 @@ pub fn open_index(
 fn check_needs_rebuild(
     dir: &Path,
     listing: &Listing,
-    segments: &[&[u8]],
+    segments: &[StoredSegment],
     problems: &mut Vec<Problem>,
 ) -> Result<bool, StoreError> {
     let missing = listing.parts.iter().map(|entry| entry.path(dir)).find(|path| !path.exists());

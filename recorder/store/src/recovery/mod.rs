@@ -8,6 +8,7 @@ pub mod coverage;
 mod index;
 mod replay;
 mod report;
+mod segments;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,8 +23,10 @@ use crate::journal::segment::{self, HEADER, SegmentFile, SegmentHeader};
 use crate::rows::{Borrowed, Parts, TableState};
 use crate::samples::{DeferredFiles, SampleBuffers, SampleFile};
 use crate::v1::{WatermarkCache, highest_watermark, last_series};
+use coverage::SegmentContents;
 use index::open_index;
-use replay::{JournalReplay, LoadedSegment};
+use replay::JournalReplay;
+use segments::StoredSegment;
 
 pub use report::Recovery;
 
@@ -69,11 +72,10 @@ pub fn recover(
         report.problems.push(Problem::journal(&catalog_path, damage));
     }
 
-    let segments = LoadedSegment::read_all(&dir.join(JOURNAL))?;
+    let segments = StoredSegment::list(&dir.join(JOURNAL))?;
     let registry = Arc::new(Registry::default());
     let volumes = Volumes::read(dir)?;
-    let contents: Vec<&[u8]> = segments.iter().map(|segment| &segment.bytes[..]).collect();
-    let index = open_index(dir, tier, options, &registry, &volumes, &contents, &mut report)?;
+    let index = open_index(dir, tier, options, &registry, &volumes, &segments, &mut report)?;
     let listing = &index.listing;
 
     let mut deferred = DeferredFiles::default();
@@ -85,7 +87,7 @@ pub fn recover(
     if rewrite_catalog {
         // The catalog may have lost series that samples still refer to.
         let last_in_v1_envs = last_series(dir, period_ns)?;
-        catalog.reserve(last_in_v1_envs.max(last_journalled_series(&segments)));
+        catalog.reserve(last_in_v1_envs.max(last_journalled_series(&segments)?));
     }
 
     let mut tables = flushed_tables(dir, tier, listing, volumes);
@@ -146,16 +148,16 @@ fn scan_sample_files(
 }
 
 /// The highest series id of the samples in the journal.
-fn last_journalled_series(segments: &[LoadedSegment]) -> Option<u32> {
+fn last_journalled_series(segments: &[StoredSegment]) -> Result<Option<u32>, StoreError> {
     let mut last = None;
     for segment in segments {
-        segment::walk(&segment.bytes, HEADER, 0, None, |_, record| {
+        segment::walk(&segment.bytes()?, HEADER, 0, None, |_, record| {
             if let Record::Sample { head, .. } = record {
                 last = last.max(Some(head.series));
             }
         });
     }
-    last
+    Ok(last)
 }
 
 /// The state of the tables before the replay, with only the rows that are in files.
@@ -175,10 +177,10 @@ fn flushed_tables(dir: &Path, tier: TierAccess, listing: &Listing, volumes: Volu
 /// and a new one may need its name.
 fn remove_headerless(
     options: &StoreOptions,
-    segments: Vec<LoadedSegment>,
+    segments: Vec<StoredSegment>,
 ) -> Result<Vec<SegmentFile>, StoreError> {
     let mut kept = Vec::new();
-    for LoadedSegment { file, head, .. } in segments {
+    for StoredSegment { file, head } in segments {
         if head == SegmentHeader::Short {
             options.files.remove(&file.path).map_err(StoreError::io(&file.path, "remove"))?;
         } else {

@@ -3,19 +3,19 @@
 //! A record is skipped if its sequence number (*seq*) shows that a data file has it already. Damage
 //! is reported, and the replay continues after it.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidewire_table::{Registry, wire};
 
+use super::coverage::SegmentContents;
 use super::report::Recovery;
+use super::segments::StoredSegment;
 use crate::base::{Problem, StoreError, StoreOptions};
 use crate::catalog::Catalog;
 use crate::index::Listing;
-use crate::journal::follows;
 use crate::journal::record::{Record, SampleHead};
-use crate::journal::segment::{self, HEADER, JOURNAL_MAGIC, SegmentFile, SegmentHeader, Walk};
+use crate::journal::segment::{self, HEADER, SegmentHeader, Walk};
 use crate::rows::TableState;
 use crate::samples::SampleBuffers;
 use crate::v1::{V1EnvKey, WatermarkCache, period_of};
@@ -23,26 +23,6 @@ use crate::v1::{V1EnvKey, WatermarkCache, period_of};
 /// The remedy for a header or a record that cannot be used.
 const DAMAGED_JOURNAL: &str = "the records around it were recovered; the segment is kept as \
      *.damaged for inspection, check the disk";
-
-/// A file of the journal, read into memory.
-pub struct LoadedSegment {
-    pub file: SegmentFile,
-    pub head: SegmentHeader,
-    pub bytes: Vec<u8>,
-}
-
-impl LoadedSegment {
-    /// Reads the segments in a journal's folder, the oldest first.
-    pub fn read_all(journal: &Path) -> Result<Vec<Self>, StoreError> {
-        let mut segments = Vec::new();
-        for file in segment::list(journal)? {
-            let bytes = fs::read(&file.path).map_err(StoreError::io(&file.path, "read"))?;
-            let head = segment::read_header(&bytes, JOURNAL_MAGIC);
-            segments.push(Self { file, head, bytes });
-        }
-        Ok(segments)
-    }
-}
 
 /// What a replay consults, and the state that it fills.
 pub struct JournalReplay<'a> {
@@ -68,7 +48,7 @@ pub struct ReplayOutcome {
 
 impl JournalReplay<'_> {
     /// Replays all segments, and leaves them synced and without torn writes.
-    pub fn run(mut self, segments: &[LoadedSegment]) -> Result<ReplayOutcome, StoreError> {
+    pub fn run(mut self, segments: &[StoredSegment]) -> Result<ReplayOutcome, StoreError> {
         let mut damaged = Vec::new();
         let mut last_seq = 0;
         for (i, segment) in segments.iter().enumerate() {
@@ -76,7 +56,7 @@ impl JournalReplay<'_> {
             match &segment.head {
                 SegmentHeader::Good { .. } => {}
                 SegmentHeader::Short => {
-                    self.report.torn_bytes += segment.bytes.len() as u64;
+                    self.report.torn_bytes += segment.bytes()?.len() as u64;
                     continue;
                 }
                 // The records have checksums of their own, so they are replayed all the same.
@@ -87,7 +67,7 @@ impl JournalReplay<'_> {
             }
 
             let seq_before = last_seq.max(segment.file.first_seq.saturating_sub(1));
-            let next_follows = segments.get(i + 1).and_then(|next| follows(&next.bytes));
+            let next_follows = segments.get(i + 1).and_then(StoredSegment::follows);
             let walk = self.replay_segment(segment, seq_before, next_follows)?;
             // The next segment has to follow the last record. In a segment without records,
             // `walk.last_seq` only comes from the file's name.
@@ -110,23 +90,28 @@ impl JournalReplay<'_> {
     /// Replays the records after `seq_before`, up to the seq that the next segment follows.
     fn replay_segment(
         &mut self,
-        segment: &LoadedSegment,
+        segment: &StoredSegment,
         seq_before: u64,
         next_follows: Option<u64>,
     ) -> Result<Walk, StoreError> {
         let path = &segment.file.path;
+        let bytes = segment.bytes()?;
         // A walk cannot be stopped, so the first error is kept until its end.
         let mut result = Ok(());
         let walk =
-            segment::walk(&segment.bytes, HEADER, seq_before, next_follows, |offset, record| {
-                match record {
+            segment::walk(
+                &bytes,
+                HEADER,
+                seq_before,
+                next_follows,
+                |offset, record| match record {
                     Record::Rows { seq, batch } => self.replay_rows(path, offset, seq, batch),
                     Record::Sample { head, payload } if result.is_ok() => {
                         result = self.replay_sample(path, offset, &head, payload);
                     }
                     _ => {}
-                }
-            });
+                },
+            );
         result?;
         Ok(walk)
     }

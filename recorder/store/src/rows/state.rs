@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tidewire_memory::Share;
 use tidewire_table::part::Cache;
 use tidewire_table::{Registry, Run, Table, TableName};
 
@@ -28,8 +29,8 @@ const MAX_AGE_FACTOR: u32 = 60;
 const MIN_IDLE_FLUSH_BYTES: usize = 1 << 20;
 
 /// The memtable is flushed once the journal has grown by this much since its first rows, which keep
-/// all later segments from being removed.
-const MAX_PINNED_JOURNAL_BYTES: u64 = 256 << 20;
+/// all later segments from being removed. A reader has to hold them in memory.
+const MAX_PINNED_JOURNAL: Share = Share::one_in(8).at_most(256 << 20);
 
 /// The current version of the tables: memtables, files and metadata. Cloning it is cheap.
 #[derive(Clone, Debug, Default)]
@@ -162,7 +163,7 @@ impl TableState {
         }
 
         let pinned_bytes = journalled - memtable.journalled;
-        pinned_bytes >= MAX_PINNED_JOURNAL_BYTES * u64::from(leeway)
+        pinned_bytes >= MAX_PINNED_JOURNAL.bytes() as u64 * u64::from(leeway)
     }
 }
 

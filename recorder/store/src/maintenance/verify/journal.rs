@@ -3,6 +3,7 @@
 //! Records are numbered by *seqs*. The header of each segment has its first seq, and the seq that
 //! it *follows*: the last one on disk when it was created. That exposes missing records.
 
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -15,7 +16,7 @@ use crate::journal::follows;
 use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER, JOURNAL_MAGIC, SegmentHeader};
 use crate::lock::WriterLock;
-use crate::recovery::coverage;
+use crate::recovery::coverage::{self, SegmentContents};
 use crate::v1::{V1EnvKey, period_ns, period_of};
 
 // The offsets of two fields in a segment's header, at which problems are reported.
@@ -28,6 +29,16 @@ pub struct Segment {
     /// The seq in the file's name.
     pub first_seq: u64,
     pub bytes: Vec<u8>,
+}
+
+impl SegmentContents for Segment {
+    fn follows(&self) -> Option<u64> {
+        follows(&self.bytes)
+    }
+
+    fn bytes(&self) -> Result<Cow<'_, [u8]>, StoreError> {
+        Ok(Cow::Borrowed(&self.bytes))
+    }
 }
 
 /// Reads all segments at one go; a live writer may remove some meanwhile.
@@ -57,11 +68,10 @@ pub fn verify_continuity(
     listing: &Listing,
     report: &mut VerifyReport,
 ) -> Result<(), StoreError> {
-    let contents: Vec<&[u8]> = segments.iter().map(|segment| &segment.bytes[..]).collect();
     // A running writer has files that it is about to list.
     let is_settled =
         || WriterLock::look(dir).is_ok() && Listing::read(dir).is_ok_and(|now| now == *listing);
-    if let Some(path) = coverage::only_copy(dir, listing, &contents)?
+    if let Some(path) = coverage::only_copy(dir, listing, segments)?
         && is_settled()
     {
         report.problems.push(Problem::new(&path, 0, UNLISTED, LIVE_COPY));
@@ -69,7 +79,7 @@ pub fn verify_continuity(
 
     // The index does not know which seqs are in LMDB environments of format 1, so with those a gap
     // is normal.
-    if let Some(follows) = coverage::gap(listing, &contents)
+    if let Some(follows) = coverage::gap(listing, segments)
         && report.shards == 0
     {
         let from = listing.last_row_seq.max(listing.last_sample_seq) + 1;
