@@ -103,3 +103,58 @@ fn a_replica_that_returns_does_not_expire_by_the_policy_that_it_knew() {
 
     assert_eq!(row_count(&nodes[2], "pump"), Some(1));
 }
+
+/// Writes a row at the time of a server whose clock is behind by some days, and checks that it stays
+/// after `set_clock` has corrected that.
+fn check_row_outlives_a_step(days_behind: i64, set_clock: fn(&mut Node<'_>)) {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(clock) = clock_400_days_ahead(dir.path()) else { return };
+    std::fs::write(&clock, format!("-{days_behind}d")).unwrap();
+    let mut node = Node {
+        host: None,
+        dir: dir.path().join("recording"),
+        options: ["--http", &free_address(), "--keep", "30d"].map(str::to_owned).into(),
+        clock: Some(clock.clone()),
+        http: String::new(),
+        server: None,
+    };
+    node.start();
+    write_flushed_row(&node, "pump", now_ns() - days_behind * DAY);
+    set_clock(&mut node);
+
+    // Without its file, retention believes the new time at once and not after a day.
+    node.server.take().unwrap().stop();
+    std::fs::remove_file(node.dir.join("expiry.json")).unwrap();
+    node.start();
+    await_expiry(std::slice::from_ref(&node));
+
+    assert_eq!(row_count(&node, "pump"), Some(1));
+}
+
+fn write_right_time(node: &Node<'_>) {
+    // The file is replaced whole, since a running server may read it at any moment.
+    let clock = node.clock.as_ref().unwrap();
+    let new = clock.with_extension("new");
+    std::fs::write(&new, "+0d").unwrap();
+    std::fs::rename(new, clock).unwrap();
+}
+
+#[test]
+fn the_time_that_a_clock_skips_while_a_server_runs_is_no_age() {
+    check_row_outlives_a_step(100, |node| {
+        write_right_time(node);
+        let sql = format!("SELECT now() > to_timestamp_nanos({})", now_ns());
+        until("the server has the right time", || {
+            Server::get_csv(&node.http, &sql).is_ok_and(|(_, csv)| csv.ends_with("true\n"))
+        });
+    });
+}
+
+#[test]
+fn a_run_with_an_unset_clock_ages_from_the_next_one_that_knows_the_time() {
+    check_row_outlives_a_step(20_000, |node| {
+        node.server.take().unwrap().stop();
+        write_right_time(node);
+        node.start();
+    });
+}

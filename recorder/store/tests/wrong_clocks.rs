@@ -145,3 +145,22 @@ fn late_rows_age_from_their_reception_also_after_a_restart() {
     let backup = Checkpoint::take(dir.path(), scratch.path(), &|_| false).unwrap();
     assert!(backup.files.iter().any(|file| file.name == "late-rows.json"));
 }
+
+#[test]
+fn samples_of_a_site_without_a_clock_age_from_their_arrival() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), lazy()).unwrap();
+    // That site has shown the same times long ago.
+    receive(&store, Arrival { point: "earlier boot", source_time: 1, reception_time: 1 });
+    store.seal().unwrap();
+
+    let mut bridged = sample("this boot", 1, 1, b"data");
+    bridged.info.reception_time = 1;
+    store.note_arrival("t", &[bridged]);
+    receive(&store, Arrival { point: "this boot", source_time: 1, reception_time: 1 });
+    store.close().unwrap();
+
+    let store = Store::open(dir.path(), lazy()).unwrap();
+    keep_a_month(&store);
+    assert_eq!(points(&store), ["this boot"]);
+}

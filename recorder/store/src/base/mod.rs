@@ -1,6 +1,7 @@
 //! What every layer uses: errors, options, the manifest, and the names in a recording's folder.
 
 pub mod activity;
+mod clock_steps;
 pub mod error;
 pub mod json;
 pub mod layout;
@@ -13,6 +14,7 @@ pub mod time;
 mod worker;
 
 pub(crate) use activity::{Activity, Work};
+pub(crate) use clock_steps::{ClockReading, ClockStep, Stretch};
 pub(crate) use error::StoreError;
 pub(crate) use layout::{CLUSTER_IDENTITY, EXPIRY, INDEX, JOURNAL, MANIFEST, PARTS, disk_bytes};
 pub(crate) use manifest::{

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 /// A smaller difference is believed at once. It covers drift, and a restart.
-const TOLERANCE_NS: i64 = 5 * 60_000_000_000;
+pub(super) const TOLERANCE_NS: i64 = 5 * 60_000_000_000;
 
 /// The state of the clock, which is saved across restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +29,10 @@ struct Doubt {
 impl SteadyClock {
     pub fn at(time: i64) -> Self {
         Self { counted: time, doubt: None }
+    }
+
+    pub fn counted(&self) -> i64 {
+        self.counted
     }
 
     /// Lets `elapsed` ns pass, and returns the time, which is never after `system_time`. A jump is

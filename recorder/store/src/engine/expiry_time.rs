@@ -4,10 +4,12 @@
 //! applies a retention policy only at times at which that policy held. See
 //! `docs/decisions/0039-replicas-follow-the-log.md`.
 //!
-//! `expiry.json` stores that clock, and a replica's *floors*: for each table and topic, the time
-//! before which it may have removed data that other replicas still have.
+//! `expiry.json` stores that clock, the [`Stretch`] since the system's clock last jumped, and a
+//! replica's *floors*: for each table and topic, the time before which it may have removed data
+//! that other replicas still have.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -15,7 +17,9 @@ use serde::{Deserialize, Serialize};
 use tidewire_text::duration::saturating_nanos;
 
 use super::shared::Shared;
-use crate::base::{CLUSTER_IDENTITY, DAY, EXPIRY, SteadyClock, json, now_ns};
+use crate::base::{
+    CLUSTER_IDENTITY, ClockReading, ClockStep, DAY, EXPIRY, SteadyClock, Stretch, json, now_ns,
+};
 use crate::catalog::Rule;
 use crate::files::replace;
 use crate::index::Floors;
@@ -32,6 +36,9 @@ const MAX_PATIENCE_NS: i64 = DAY;
 /// does not look like a jump.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
+/// A recorder that gets no data spares its flash. After a crash, retention then waits a little.
+const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(3600);
+
 /// An entry of the log that lets the replicas expire data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpiryOrder {
@@ -46,7 +53,14 @@ pub struct ExpiryTime {
     state: Mutex<ExpiryState>,
     /// When `expiry.json` was last written. The lock is held during a write, and taken before
     /// `state`.
-    saved_at: Mutex<Option<Instant>>,
+    last_save: Mutex<Option<Save>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Save {
+    at: Instant,
+    /// The last journal seq that was on disk then.
+    seq: u64,
 }
 
 #[derive(Debug)]
@@ -56,7 +70,7 @@ struct ExpiryState {
     advanced_at: Instant,
     /// The steady clock is behind the system's, and that has been logged.
     is_delayed: bool,
-    /// The last attempt to write the file has failed.
+    /// The file lacks a jump of the clock, or the last attempt to write it has failed.
     is_unsaved: bool,
     /// The store is a replica, so only an [`ExpiryOrder`] lets data expire by age.
     follows_log: bool,
@@ -68,9 +82,24 @@ struct ExpiryState {
 #[derive(Debug, Serialize, Deserialize)]
 struct ExpiryFile {
     clock: SteadyClock,
+    /// Earlier releases have saved none.
+    #[serde(default)]
+    stretch: Option<Stretch>,
     /// Only a replica has floors.
     #[serde(default)]
     floors: Floors,
+}
+
+impl ExpiryState {
+    /// Passes a reading of the system's clock to the stretch. `elapsed` is `None` at the start.
+    fn observe(&mut self, time: i64, seq: u64, elapsed: Option<i64>) -> Option<ClockStep> {
+        let reading = ClockReading { time, seq, elapsed, counted: self.stored.clock.counted() };
+        let was_behind = self.stored.stretch.is_some_and(|stretch| stretch.is_behind());
+        let stretch = self.stored.stretch.get_or_insert_with(|| Stretch::begin(reading, seq));
+        let step = stretch.advance(reading);
+        self.is_unsaved |= step.is_some() || stretch.is_behind() != was_behind;
+        step
+    }
 }
 
 impl ExpiryTime {
@@ -81,6 +110,7 @@ impl ExpiryTime {
         let state = ExpiryState {
             stored: stored.unwrap_or_else(|_| ExpiryFile {
                 clock: SteadyClock::at(now_ns()),
+                stretch: None,
                 floors: Floors::default(),
             }),
             advanced_at: Instant::now(),
@@ -90,7 +120,7 @@ impl ExpiryTime {
             follows_log: dir.join(CLUSTER_IDENTITY).exists(),
             order: None,
         };
-        Self { state: Mutex::new(state), saved_at: Mutex::default() }
+        Self { state: Mutex::new(state), last_save: Mutex::default() }
     }
 
     pub fn follow_log(&self) {
@@ -107,6 +137,25 @@ impl ExpiryTime {
 }
 
 impl Shared {
+    /// Compares the system's clock with that of the last run. Call it before anything is written.
+    pub(super) fn observe_clock_at_start(&self) {
+        if self.simulated_clock.is_none() {
+            self.observe_clock(&mut self.expiry.state.lock(), now_ns(), None);
+        }
+    }
+
+    /// IMPORTANT: the step is noted under the lock of `state`, so that no thread gets the new time
+    /// for retention without it.
+    fn observe_clock(&self, state: &mut ExpiryState, time: i64, elapsed: Option<i64>) {
+        let seq = self.acknowledged.load(Ordering::Acquire);
+        if let Some(step) = state.observe(time, seq, elapsed) {
+            tracing::info!(
+                "the clock was behind until now: the time that it has skipped is no age"
+            );
+            self.late_rows.lock().add_clock_step(step);
+        }
+    }
+
     /// The shortest retention by age. `None` if nothing expires by age.
     pub fn shortest_age(&self) -> Option<Duration> {
         let state = self.state.lock();
@@ -131,6 +180,7 @@ impl Shared {
         let elapsed = saturating_nanos(state.advanced_at - before);
         let system_time = now_ns();
         let time = state.stored.clock.advance(elapsed, system_time, patience);
+        self.observe_clock(&mut state, system_time, Some(elapsed));
 
         let is_delayed = time < system_time && shortest.is_some();
         if is_delayed && !state.is_delayed {
@@ -165,18 +215,24 @@ impl Shared {
         }
     }
 
-    /// Saves the clock now and then, or at once if the store is closing. Without a retention by age
-    /// it is not needed.
+    /// Saves the clock now and then, and at once if it has jumped or the store is closing. Without
+    /// a retention by age, only a clock that is behind has to be remembered.
     pub fn save_steady_clock(&self, is_closing: bool) {
-        let saved_at = *self.expiry.saved_at.lock();
-        let is_due =
-            is_closing || saved_at.is_none_or(|saved_at| saved_at.elapsed() >= SAVE_INTERVAL);
-        let is_unsaved = self.expiry.state.lock().is_unsaved;
-        if is_due && (is_unsaved || self.shortest_age().is_some()) {
-            // Reading the clock advances it.
-            self.steady_now();
+        let state = self.expiry.state.lock();
+        let is_unsaved = state.is_unsaved;
+        let is_behind = state.stored.stretch.is_some_and(|stretch| stretch.is_behind());
+        drop(state);
+
+        let is_needed = is_behind || self.shortest_age().is_some();
+        if is_unsaved || (is_needed && (is_closing || self.is_clock_save_due())) {
             self.save_expiry();
         }
+    }
+
+    fn is_clock_save_due(&self) -> bool {
+        let Some(save) = *self.expiry.last_save.lock() else { return true };
+        let is_idle = save.seq == self.acknowledged.load(Ordering::Acquire);
+        save.at.elapsed() >= if is_idle { IDLE_SAVE_INTERVAL } else { SAVE_INTERVAL }
     }
 
     /// Notes that this replica may lack data before these times. Call it before removing the data.
@@ -190,12 +246,17 @@ impl Shared {
 
     /// Writes `expiry.json`. A failure is only logged, since retention has to work on a full disk.
     fn save_expiry(&self) {
-        let mut saved_at = self.expiry.saved_at.lock();
-        *saved_at = Some(Instant::now());
-        let bytes = json::encode(&self.expiry.state.lock().stored);
+        let mut last_save = self.expiry.last_save.lock();
+        let seq = self.acknowledged.load(Ordering::Acquire);
+        *last_save = Some(Save { at: Instant::now(), seq });
+        let mut state = self.expiry.state.lock();
+        state.is_unsaved = false;
+        let bytes = json::encode(&state.stored);
+        drop(state);
+
         let path = self.dir.join(EXPIRY);
         let written = replace(&*self.options.files, &path, &bytes);
-        self.expiry.state.lock().is_unsaved = written.is_err();
+        self.expiry.state.lock().is_unsaved |= written.is_err();
         if let Err(error) = written {
             tracing::warn!(%error, "{} cannot be written and will be retried", path.display());
         }

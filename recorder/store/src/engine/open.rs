@@ -93,6 +93,7 @@ pub fn recover_state(
         wake_maintenance: Condvar::new(),
         progress: Condvar::new(),
         acknowledged: AtomicU64::new(last_seq),
+        sync_listeners: Default::default(),
         first_loading_seq: AtomicU64::new(u64::MAX), // No bulk load is running.
         sealed_below: AtomicU64::new(0),
         written: AtomicU64::new(0),
@@ -135,6 +136,7 @@ pub fn recover_state(
         period_ns,
         dir,
     });
+    shared.observe_clock_at_start();
     Ok(InitialState { shared, journal: recovered.journal, recovery: recovered.report })
 }
 

@@ -17,13 +17,17 @@ use crate::lock::WriterLock;
 /// How often an idle thread checks for work.
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Compaction yields to other programs, but still gets a third of their share, so that it keeps up.
+const NICENESS: i32 = 5;
+
 /// The body of the thread. In a simulation it ends at once, and [`maintain_now`] takes its place.
 pub fn run_maintenance_thread(shared: Arc<Shared>) {
+    // On Linux this concerns the calling thread alone, and lowers its share of the disk too.
+    let _ = rustix::process::nice(NICENESS);
     let mut compactor = Compactor::in_background(shared.clone());
     let mut memo = RetentionMemo::default();
     while !compactor.is_stopping() && shared.simulated_clock.is_none() {
-        shared.save_late_rows();
-        shared.save_steady_clock(false);
+        save_clocks(&shared, false);
 
         let rewrite = shared.rewrite_lock.background();
         let compaction = compactor.compact_step();
@@ -45,9 +49,16 @@ pub fn run_maintenance_thread(shared: Arc<Shared>) {
     }
 
     if !shared.is_abandoned() {
-        shared.save_late_rows();
-        shared.save_steady_clock(true);
+        save_clocks(&shared, true);
     }
+}
+
+fn save_clocks(shared: &Shared, is_closing: bool) {
+    // Reading the clock advances it, and notices a step.
+    shared.steady_now();
+    // IMPORTANT: a step is saved before the clock, from which a restart could find it again.
+    shared.save_late_rows();
+    shared.save_steady_clock(is_closing);
 }
 
 fn wait_for_work(shared: &Shared, has_failed: bool) {

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use tidewire_idl::Sample;
 use tidewire_table::TableName;
 use tidewire_table::part::CacheLookups;
 
@@ -19,6 +20,9 @@ use crate::maintenance::compaction::Compactor;
 use crate::maintenance::thread::maintain_now;
 use crate::maintenance::verify::scrub::Scrub;
 use crate::rollups::expiry::Expiring;
+
+/// A sample that arrives sooner than this after its times is not late.
+const MAX_LATENCY_NS: i64 = 60_000_000_000;
 
 impl Store {
     /// Sets the retention limits. Retention removes whole files, the oldest first, and logs each
@@ -33,8 +37,35 @@ impl Store {
     #[doc(hidden)]
     pub fn note_late_rows(&self, table: &TableName, times: &[i64], received: i64) {
         let has_changed = self.shared.late_rows.lock().add(table, times, received);
-        // Without limits there is no hurry to save it.
-        if has_changed && *self.shared.state.lock().tables.keep != Retention::default() {
+        if has_changed {
+            self.save_late_rows_soon();
+        }
+    }
+
+    /// Has retention count the age of these samples from now, if their own times are much earlier.
+    /// They come from another site, whose clock may be wrong. Call it before appending them.
+    #[doc(hidden)]
+    pub fn note_arrival(&self, topic: &str, samples: &[Sample]) {
+        let now = self.shared.now();
+        let infos = samples.iter().map(|sample| &sample.info);
+        let late =
+            infos.filter(|info| info.source_time.max(info.reception_time) < now - MAX_LATENCY_NS);
+        let times: Vec<i64> = late.map(|info| info.source_time).collect();
+        if times.is_empty() {
+            return;
+        }
+
+        let last_seq = self.shared.state.lock().journal.last_seq();
+        let table = TableName::new(topic);
+        let has_changed = self.shared.late_rows.lock().add_after(last_seq, &table, &times, now);
+        if has_changed {
+            self.save_late_rows_soon();
+        }
+    }
+
+    fn save_late_rows_soon(&self) {
+        // Without limits there is no hurry.
+        if *self.shared.state.lock().tables.keep != Retention::default() {
             self.shared.wake_maintenance.notify_all();
         }
     }

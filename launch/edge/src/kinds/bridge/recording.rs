@@ -160,6 +160,7 @@ impl BridgeRecorder {
         }
 
         let id = self.register(topic, samples)?;
+        self.store.note_arrival(&topic.name, samples);
         let key = topic.descriptor.as_ref().and_then(KeyReader::new);
         for sample in samples.iter().filter(|sample| !is_duplicate(sample)) {
             // As in a recorder, the key's `point` takes precedence over the name of the writer's

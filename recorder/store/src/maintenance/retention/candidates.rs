@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::dates::{FileDates, KnownDates};
+use super::dates::{BlockAges, FileDates, KnownDates};
 use crate::base::{DAY, StoreError, disk_bytes};
 use crate::catalog::{Retention, cutoff};
 use crate::engine::Shared;
@@ -145,7 +145,8 @@ impl Shared {
         if entry.kind == FileKind::Samples {
             let file = SampleFile::open(&self.dir, entry, false)?;
             let max_age = self.sample_file_max_age(&file);
-            let is_trim_due = has_overdue_block(&file, retention, expiry_time);
+            let ages = self.block_ages(&file, retention, expiry_time);
+            let is_trim_due = has_overdue_block(&file, &ages, retention, expiry_time);
             return Ok(Aging { max_age, is_trim_due });
         }
 
@@ -227,14 +228,18 @@ fn longest(mut max_ages: impl Iterator<Item = Option<Duration>>) -> Option<Durat
 }
 
 /// Samples expire by whole blocks, so a block counts only if its last sample has expired too.
-fn has_overdue_block(file: &SampleFile, retention: &Retention, expiry_time: i64) -> bool {
+fn has_overdue_block(
+    file: &SampleFile,
+    ages: &BlockAges,
+    retention: &Retention,
+    expiry_time: i64,
+) -> bool {
     let series = file.directory.series.iter();
     let max_ages: HashMap<u32, Option<Duration>> =
         series.map(|series| (series.id, retention.age(&series.name))).collect();
     file.directory.blocks.iter().any(|block| {
         let max_age = max_ages.get(&block.series).copied().flatten();
-        block.last_date() < cutoff(max_age, expiry_time)
-            && is_overdue(block.first_date(), max_age, expiry_time)
+        ages.has_expired(block) && is_overdue(block.first_date(), max_age, expiry_time)
     })
 }
 

@@ -2,14 +2,16 @@
 //!
 //! They are the data's own times, unless the clock of its source was wrong. Data that arrived late
 //! counts from its reception: blocks of samples store that themselves, and for rows it is in
-//! `late-rows.json`. Samples from the future count from when their file was written.
+//! `late-rows.json`. Samples from the future count from when their file was written. What the
+//! recorder's own clock has dated too early counts from when it was really written.
 
 use std::collections::{HashMap, HashSet};
 use std::time::UNIX_EPOCH;
 
+use tidewire_table::TableName;
 use tidewire_text::duration::saturating_nanos;
 
-use crate::catalog::cutoff;
+use crate::catalog::{Retention, cutoff};
 use crate::engine::Shared;
 use crate::files::replace;
 use crate::index::{Entry, FileKind, late_rows};
@@ -47,7 +49,58 @@ impl KnownDates {
     }
 }
 
+/// Tells which blocks of one sample file are past their retention.
+pub struct BlockAges {
+    /// The oldest date that is kept, by series.
+    cutoffs: HashMap<u32, i64>,
+    /// The offsets of the blocks that were received within their retention, whatever their dates.
+    late: HashSet<u64>,
+}
+
+impl BlockAges {
+    pub fn has_expired(&self, block: &BlockEntry) -> bool {
+        let is_old =
+            self.cutoffs.get(&block.series).is_some_and(|kept_from| block.last_date() < *kept_from);
+        is_old && !self.late.contains(&block.offset)
+    }
+
+    /// Whether a block goes if the file is trimmed of all that is dated `before` some time.
+    pub fn is_trimmed(&self, block: &BlockEntry, before: i64) -> bool {
+        block.last_date() < before || self.has_expired(block)
+    }
+}
+
 impl Shared {
+    pub(super) fn block_ages(
+        &self,
+        file: &SampleFile,
+        retention: &Retention,
+        expiry_time: i64,
+    ) -> BlockAges {
+        let mut ages = BlockAges { cutoffs: HashMap::new(), late: HashSet::new() };
+        for series in &file.directory.series {
+            let kept_from = cutoff(retention.age(&series.name), expiry_time);
+            ages.cutoffs.insert(series.id, kept_from);
+
+            let topic = TableName::new(&series.name);
+            let late_rows = self.late_rows.lock();
+            for position in file.directory.of(series.id) {
+                let block = &file.directory.blocks[position];
+                if block.last_date() >= kept_from {
+                    continue;
+                }
+                let times = block.header.min_time..=block.header.max_time;
+                let dates = block.first_date()..=block.last_date();
+                let received = late_rows.received(&topic, &times, file.entry.seq);
+                let corrected = late_rows.corrected(&dates, file.entry.seq);
+                if received.max(corrected) >= Some(kept_from) {
+                    ages.late.insert(block.offset);
+                }
+            }
+        }
+        ages
+    }
+
     /// The dates of a file. `None` if it cannot be read now.
     pub(super) fn dates_of(
         &self,
@@ -55,10 +108,13 @@ impl Shared {
         parts: &Parts,
         known: &mut KnownDates,
     ) -> Option<FileDates> {
-        match entry.kind {
+        let mut dates = match entry.kind {
             FileKind::Samples => self.dates_of_samples(entry, known),
             FileKind::Tables => self.dates_of_rows(entry, parts),
-        }
+        }?;
+        let corrected = self.late_rows.lock().corrected(&(dates.first..=dates.last), entry.seq);
+        dates.whole = dates.whole.max(corrected.unwrap_or(i64::MIN));
+        Some(dates)
     }
 
     fn dates_of_samples(&self, entry: Entry, known: &mut KnownDates) -> Option<FileDates> {
@@ -95,7 +151,8 @@ impl Shared {
         let part = self.open_row_file(file).ok()?;
         for stored in part.tables() {
             let Some((first, last)) = stored.times() else { continue };
-            let received = self.late_rows.lock().received(&stored.table().name, &(first..=last));
+            let table = &stored.table().name;
+            let received = self.late_rows.lock().received(table, &(first..=last), entry.seq);
             dates.whole = dates.whole.max(received.unwrap_or(i64::MIN));
         }
         Some(dates)
@@ -104,13 +161,18 @@ impl Shared {
     /// Whether some of these rows or samples may have been received within their retention.
     pub(super) fn has_late_rows(&self, expiring: &[Expiring], now: i64) -> bool {
         let retention = self.retention();
-        expiring.iter().any(|Expiring { table, times, .. }| {
-            let times = times.start..=times.end.saturating_sub(1);
-            let received = self.late_rows.lock().received(table, &times);
-            received.is_some_and(|received| {
-                received >= cutoff(self.table_max_age(&retention, table), now)
-            })
+        expiring.iter().any(|data| {
+            let kept_from = cutoff(self.table_max_age(&retention, &data.table), now);
+            self.last_reception(data).is_some_and(|received| received >= kept_from)
         })
+    }
+
+    /// The latest time at which some of the data may have been received, if its dates do not tell.
+    fn last_reception(&self, data: &Expiring) -> Option<i64> {
+        let late_rows = self.late_rows.lock();
+        let times = data.times.start..=data.times.end.saturating_sub(1);
+        let late = late_rows.received(&data.table, &times, data.seq);
+        late.max(late_rows.corrected(&times, data.seq))
     }
 
     /// Writes `late-rows.json` if it is outdated. A failure is logged, and the next call tries

@@ -5,7 +5,6 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tidewire_table::TableName;
 
@@ -26,10 +25,10 @@ impl Shared {
         removal: &PlannedRemoval,
         expiry_time: i64,
     ) -> Vec<Expiring> {
-        // Of data with this retention, the step removes what lies before the result.
-        let removed_before = |max_age| match removal.action {
+        // The step removes what lies before this, and what is past its retention.
+        let before = match removal.action {
             ExpiryAction::Remove => i64::MAX,
-            ExpiryAction::Trim(before) => cutoff(max_age, expiry_time).max(before),
+            ExpiryAction::Trim(before) => before,
         };
 
         let candidate = &removal.candidate;
@@ -39,8 +38,8 @@ impl Shared {
                 topics.iter().map(|topic| of_topic(topic, times.clone(), candidate.seq())).collect()
             }
             ExpiryTarget::File(entry) => match entry.kind {
-                FileKind::Samples => self.expiring_samples(*entry, retention, removed_before),
-                FileKind::Tables => self.expiring_rows(*entry, retention, removed_before),
+                FileKind::Samples => self.expiring_samples(*entry, retention, before, expiry_time),
+                FileKind::Tables => self.expiring_rows(*entry, retention, before, expiry_time),
             },
         };
         expiring.retain(|data| !data.times.is_empty());
@@ -51,18 +50,19 @@ impl Shared {
         &self,
         entry: Entry,
         retention: &Retention,
-        removed_before: impl Fn(Option<Duration>) -> i64,
+        before: i64,
+        expiry_time: i64,
     ) -> Vec<Expiring> {
         let Ok(file) = SampleFile::open(&self.dir, entry, false) else { return Vec::new() };
+        let ages = self.block_ages(&file, retention, expiry_time);
         let mut expiring = Vec::new();
         for series in &file.directory.series {
-            let before = removed_before(retention.age(&series.name));
             // The range stays empty if no block of the series expires.
             let mut first = i64::MAX;
             let mut last = i64::MIN;
             for position in file.directory.of(series.id) {
                 let block = &file.directory.blocks[position];
-                if block.last_date() < before {
+                if ages.is_trimmed(block, before) {
                     first = first.min(block.header.min_time);
                     last = last.max(block.header.max_time);
                 }
@@ -76,7 +76,8 @@ impl Shared {
         &self,
         entry: Entry,
         retention: &Retention,
-        removed_before: impl Fn(Option<Duration>) -> i64,
+        before: i64,
+        expiry_time: i64,
     ) -> Vec<Expiring> {
         let Some(file) = self.find_row_file(entry) else { return Vec::new() };
         let Ok(part) = self.open_row_file(&file) else { return Vec::new() };
@@ -84,8 +85,8 @@ impl Shared {
         for stored in part.tables() {
             let Some((first, last)) = stored.times() else { continue };
             let table = stored.table().name.clone();
-            let before = removed_before(self.table_max_age(retention, &table));
-            let times = first..before.min(last.saturating_add(1));
+            let kept_from = cutoff(self.table_max_age(retention, &table), expiry_time).max(before);
+            let times = first..kept_from.min(last.saturating_add(1));
             expiring.push(Expiring { table, is_topic: false, times, seq: entry.seq });
         }
         expiring

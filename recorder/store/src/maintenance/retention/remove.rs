@@ -71,15 +71,8 @@ impl Shared {
         expiry_time: i64,
     ) -> Result<bool, StoreError> {
         let file = SampleFile::open(&self.dir, entry, true)?;
-        let retention = self.retention();
-        let mut cutoffs: HashMap<u32, i64> = HashMap::new();
-        for series in &file.directory.series {
-            cutoffs.insert(series.id, cutoff(retention.age(&series.name), expiry_time));
-        }
-        let expires = |block: &BlockEntry| {
-            let series_cutoff = cutoffs.get(&block.series).copied().unwrap_or(i64::MIN);
-            block.last_date() < before.max(series_cutoff)
-        };
+        let ages = self.block_ages(&file, &self.retention(), expiry_time);
+        let expires = |block: &BlockEntry| ages.is_trimmed(block, before);
 
         // The last samples of latched topics are kept however old they are.
         let mut kept = self.latched_blocks(&file, &expires);
