@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use iceoryx2::port::{BackpressureAction, BackpressureInfo};
 use parking_lot::Mutex;
 
-use crate::janitor::JanitorWaker;
+use crate::alarm::JanitorWaker;
 
 /// Retries without sleeping. iceoryx2 yields the CPU between them.
 const YIELDING_RETRIES: u64 = 32;
@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn all_readers_of_all_channels_share_one_limit() {
         let limit = Duration::from_millis(20);
-        let backpressure = Backpressure::new(limit, JanitorWaker::detached());
+        let backpressure = Backpressure::new(limit, JanitorWaker::new().unwrap());
         let channel = backpressure.for_another_publisher();
         while waits(&backpressure, A) {}
         assert!(!waits(&backpressure, B), "the first has used up the time");
@@ -194,7 +194,8 @@ mod tests {
 
     #[test]
     fn filling_a_loan_is_not_waiting() {
-        let backpressure = Backpressure::new(Duration::from_millis(200), JanitorWaker::detached());
+        let backpressure =
+            Backpressure::new(Duration::from_millis(200), JanitorWaker::new().unwrap());
         assert!(!backpressure.has_timed_out());
         backpressure.pause();
         std::thread::sleep(Duration::from_millis(300));

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rustix::fs::{FlockOperation, flock};
+use rustix::fs::{FlockOperation, Timespec, Timestamps, UTIME_NOW, flock, futimens};
 use rustix::io::Errno;
 use tidewire_transport::Prefix;
 
@@ -123,7 +123,17 @@ impl Control {
         self.map.get::<ControlFile>().generation.load(Ordering::Acquire)
     }
 
-    /// Signals that a participant, endpoint or publisher appeared or disappeared. Returns the new
+    /// Signals that a participant, endpoint or publisher appeared or disappeared, and wakes the
+    /// janitors of the domain. Returns the new generation.
+    pub(crate) fn announce_change(&self) -> u64 {
+        let generation = self.bump_generation();
+        let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
+        // If this fails, the janitors find the change in a later round.
+        let _ = futimens(&self.lock, &Timestamps { last_access: now, last_modification: now });
+        generation
+    }
+
+    /// Makes all endpoints look at the domain again when they are next used. Returns the new
     /// generation.
     pub(crate) fn bump_generation(&self) -> u64 {
         self.map.get::<ControlFile>().generation.fetch_add(1, Ordering::AcqRel) + 1

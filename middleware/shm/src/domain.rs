@@ -14,11 +14,13 @@ use tidewire_idl::{Guid, TypeDescriptor, TypeHandle};
 use tidewire_qos::{Mismatch, Qos};
 use tidewire_transport::{EndpointSpec, Prefix};
 
+use crate::alarm::JanitorWaker;
 use crate::backing::check_space;
 use crate::control::{Control, LeaveGuard};
 use crate::deaths::Deaths;
+use crate::doorbell::Doorbell;
 use crate::error::ShmError;
-use crate::janitor::{self, Janitor, JanitorChores, JanitorWaker};
+use crate::janitor::{self, Janitor, JanitorChores};
 use crate::linger::LingeringPublishers;
 use crate::liveliness::WriterStrengths;
 use crate::matching::{default_to_both_representations, readers_on, writers_on};
@@ -128,16 +130,20 @@ impl ShmDomain {
         }
 
         let node = service::node(&config, control.dir(), name)?;
-        control.bump_generation();
+        let generation = control.announce_change();
 
         let lingering = LingeringPublishers::default();
         let subscribers = Subscribers::default();
         let chores = JanitorChores {
+            control: control.clone(),
             peers: peers.clone(),
             lingering: lingering.clone(),
             subscribers: subscribers.clone(),
             deaths: deaths.clone(),
+            doorbell: Doorbell(presence.peer().clone()),
             config,
+            announced_generation: generation,
+            last_round_found_dead: false,
         };
         let janitor = Janitor::start(chores, options.janitor_period)?;
 
@@ -301,10 +307,16 @@ impl ShmDomain {
         self.context.presence.wake_words().epoch()
     }
 
-    /// Waits until the epoch differs from `seen_epoch`, because a sample arrived for any reader or
-    /// [`wake_self`](Self::wake_self) was called. Returns false on timeout.
+    /// Waits until the epoch differs from `seen_epoch`, because a sample arrived for any reader,
+    /// the [generation](Self::generation) has changed, or [`wake_self`](Self::wake_self) was called.
+    /// Returns false on timeout.
     pub fn wait(&self, seen_epoch: u32, timeout: Duration) -> bool {
         self.context.presence.wake_words().wait(seen_epoch, timeout)
+    }
+
+    #[doc(hidden)]
+    pub fn doorbell(&self) -> Doorbell {
+        Doorbell(self.context.presence.peer().clone())
     }
 
     /// Keeps the samples of this participant's writers from its own readers. Call it before there
@@ -347,6 +359,6 @@ impl Drop for DomainContext {
         // This precedes the drop of the fields, so that peers unregister us while our file is still
         // mapped.
         self.presence.unlink();
-        self.control.bump_generation();
+        self.control.announce_change();
     }
 }

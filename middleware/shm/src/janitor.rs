@@ -1,23 +1,26 @@
-//! The janitor: cleans up after killed processes.
+//! The janitor: cleans up after killed processes, and tells its participant of changes.
 //!
 //! iceoryx2 frees a dead subscriber's slot only on request. Until then, a writer blocks on that
 //! subscriber for nothing. Every participant runs a janitor that scans for released presence locks,
-//! periodically and as soon as one of its writers blocks.
+//! whenever its [`Alarm`] reports a change and as soon as one of its writers blocks.
 //!
 //! A participant locks its presence file for as long as its process lives. On each round, the
 //! janitor also connects idle readers to new writers, and drops retired publishers.
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use iceoryx2::config::Config;
 use iceoryx2::prelude::{CallbackProgression, Node, NodeState, SemanticString};
 
+use crate::alarm::{Alarm, JanitorWaker, Wakeup};
+use crate::control::Control;
 use crate::deaths::Deaths;
 use crate::directory::DEV_SHM;
+use crate::doorbell::Doorbell;
 use crate::empty_segments;
 use crate::error::ShmError;
 use crate::linger::LingeringPublishers;
@@ -28,54 +31,42 @@ use crate::subscribers::Subscribers;
 /// How often to check for empty segments, on which iceoryx2's cleanup would block for ever.
 const REPAIR_PERIOD: Duration = Duration::from_millis(2);
 
-enum JanitorCommand {
-    Scan,
-    Stop,
-}
+/// A program creates hundreds of endpoints in a row. One round serves all changes of this time.
+const MIN_ROUND_SPACING: Duration = Duration::from_millis(10);
+
+/// Even a domain without changes gets a round this often, in case the kernel has not reported one.
+const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// The thread, stopped and joined on drop.
 pub(crate) struct Janitor {
-    commands: Sender<JanitorCommand>,
+    waker: JanitorWaker,
+    is_stopped: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// Triggers an immediate scan.
-#[derive(Clone)]
-pub(crate) struct JanitorWaker(Sender<JanitorCommand>);
-
-impl JanitorWaker {
-    /// A waker that no janitor listens to.
-    #[cfg(test)]
-    pub(crate) fn detached() -> Self {
-        Self(crossbeam_channel::bounded(1).0)
-    }
-
-    pub(crate) fn wake_janitor(&self) {
-        // A full channel means that a scan is already pending.
-        let _ = self.0.try_send(JanitorCommand::Scan);
-    }
-}
-
 impl Janitor {
-    /// Starts a thread that does `chores` every `period`, and whenever it is woken.
+    /// Starts a thread that does `chores` on each change, and every `period` until all is settled.
     pub(crate) fn start(chores: JanitorChores, period: Duration) -> Result<Self, ShmError> {
-        let (commands, inbox) = crossbeam_channel::bounded(1);
-        let thread = std::thread::Builder::new()
-            .name("tidewire-shm".into())
-            .spawn(move || chores.run(period, &inbox))
-            .map_err(|error| ShmError::io("start the janitor thread of", "tidewire-shm", error))?;
-        Ok(Self { commands, thread: Some(thread) })
+        let failed = |error| ShmError::io("start the janitor thread of", "tidewire-shm", error);
+        let waker = JanitorWaker::new().map_err(failed)?;
+        let alarm = Alarm::new(waker.clone(), chores.control.dir());
+        let is_stopped = Arc::new(AtomicBool::new(false));
+        let thread = std::thread::Builder::new().name("tidewire-shm".into()).spawn({
+            let is_stopped = is_stopped.clone();
+            move || chores.run(period, &alarm, &is_stopped)
+        });
+        Ok(Self { waker, is_stopped, thread: Some(thread.map_err(failed)?) })
     }
 
     pub(crate) fn janitor_waker(&self) -> JanitorWaker {
-        JanitorWaker(self.commands.clone())
+        self.waker.clone()
     }
 }
 
 impl Drop for Janitor {
     fn drop(&mut self) {
-        // Blocks for at most one scan, if one was just requested.
-        let _ = self.commands.send(JanitorCommand::Stop);
+        self.is_stopped.store(true, Ordering::Release);
+        self.waker.wake_janitor();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -84,34 +75,64 @@ impl Drop for Janitor {
 
 /// The parts of a participant that its janitor looks after.
 pub(crate) struct JanitorChores {
+    pub(crate) control: Arc<Control>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) lingering: LingeringPublishers,
     pub(crate) subscribers: Subscribers,
     pub(crate) deaths: Deaths,
+    pub(crate) doorbell: Doorbell,
     pub(crate) config: Config,
+    /// The generation that the participant's threads were last woken for.
+    pub(crate) announced_generation: u64,
+    pub(crate) last_round_found_dead: bool,
 }
 
 impl JanitorChores {
-    fn run(&self, period: Duration, inbox: &Receiver<JanitorCommand>) {
-        let mut last_round_found_dead = false;
+    fn run(mut self, period: Duration, alarm: &Alarm, is_stopped: &AtomicBool) {
+        let mut last_round = Instant::now();
+        let mut next_round = last_round + period;
         loop {
-            match inbox.recv_timeout(period) {
-                Ok(JanitorCommand::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-                Ok(JanitorCommand::Scan) | Err(RecvTimeoutError::Timeout) => {}
+            let wakeup = alarm.wait_until(next_round);
+            match wakeup {
+                Wakeup::FileClosed if Instant::now() < next_round => {
+                    next_round = next_round.min(Instant::now() + period / 2);
+                    continue;
+                }
+                Wakeup::DomainChanged => alarm.rest_until(last_round + MIN_ROUND_SPACING),
+                Wakeup::FileClosed | Wakeup::Requested | Wakeup::Deadline => {}
+            }
+            if is_stopped.load(Ordering::Acquire) {
+                return;
             }
 
-            let dead = self.peers.reap();
-            // iceoryx2 may notice a death later than the lock's release, so the next round cleans
-            // up once more.
-            if dead.is_some() || last_round_found_dead {
-                clean_nodes(&self.config);
-            }
-            last_round_found_dead = dead.is_some();
-            self.deaths.report(dead.unwrap_or_default());
-
-            self.subscribers.connect_to_new_writers();
-            self.lingering.sweep();
+            let is_done = self.round();
+            // The kernel may report a change before it is complete, so another round follows each.
+            let is_settled = is_done && wakeup == Wakeup::Deadline && alarm.sees_changes();
+            last_round = Instant::now();
+            next_round = last_round + if is_settled { QUIET_PERIOD.max(period) } else { period };
         }
+    }
+
+    /// Returns whether nothing is left for a later round.
+    fn round(&mut self) -> bool {
+        let dead = self.peers.reap();
+        // iceoryx2 may notice a death later than the lock's release, so the next round cleans up
+        // once more.
+        if dead.is_some() || self.last_round_found_dead {
+            clean_nodes(&self.config);
+        }
+        self.last_round_found_dead = dead.is_some();
+        self.deaths.report(dead.unwrap_or_default());
+
+        let generation = self.control.generation();
+        if generation != self.announced_generation {
+            self.announced_generation = generation;
+            self.doorbell.ring();
+        }
+
+        self.subscribers.connect_to_new_writers();
+        let has_no_lingering = self.lingering.sweep();
+        has_no_lingering && !self.last_round_found_dead
     }
 }
 

@@ -11,8 +11,8 @@
 //! | joining and discovery | `domain`, `control`, `presence`, `matching` |
 //! | sending | `writer`, `routes`, `publisher`, `backpressure`, `linger` |
 //! | receiving | `reader`, `sample`, `reorder`, `history_gaps` |
-//! | waiting for samples | `wake`, `spin` |
-//! | killed processes | `janitor`, `deaths`, `empty_segments` |
+//! | waiting for samples | `wake`, `doorbell`, `spin` |
+//! | killed processes | `janitor`, `alarm`, `deaths`, `empty_segments` |
 //! | memory and its layout | `service`, `wire`, `backing`, `map` |
 //!
 //! ```
@@ -31,6 +31,7 @@
 //! # Ok::<(), tidewire_shm::ShmError>(())
 //! ```
 
+mod alarm;
 mod aligned;
 mod backing;
 mod backpressure;
@@ -39,6 +40,7 @@ mod deaths;
 mod deprecated;
 mod directory;
 mod domain;
+mod doorbell;
 mod empty_segments;
 mod error;
 mod hash;
@@ -68,6 +70,8 @@ mod writer;
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use domain::{LocalEndpoint, LocalParticipant, ShmDomain};
+#[doc(hidden)]
+pub use doorbell::Doorbell;
 pub use error::ShmError;
 pub use liveliness::{WriterStrengths, WriterWatch, now as monotonic_ns};
 pub use loan::ShmLoan;

@@ -24,7 +24,7 @@ pub struct ShmOptions {
     pub root: Option<PathBuf>,
     /// How long a dropped writer waits at most for readers to take its samples.
     pub linger: Duration,
-    /// How often the janitor scans for killed participants.
+    /// Within this time a participant notices that another one was killed.
     pub janitor_period: Duration,
     /// Address space one writer may spend on preallocated samples, in bytes. Memory is used only
     /// where samples were written, and reused first.

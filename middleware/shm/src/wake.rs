@@ -106,7 +106,7 @@ impl WakeWords {
     }
 
     /// Sleeps until the epoch differs from `seen`. Returns false at `deadline`.
-    fn sleep(&self, seen: u32, deadline: Option<Instant>) -> bool {
+    pub(crate) fn sleep(&self, seen: u32, deadline: Option<Instant>) -> bool {
         self.waiters.fetch_add(1, Ordering::SeqCst);
         let woken = loop {
             // The flag is set before the check, so that `wake_own` sees it or we see the new epoch.

@@ -192,7 +192,7 @@ impl Peers {
         let mut table = self.table.write();
         table.present.retain(|_, peer| !dead.iter().any(|path| path == peer.path()));
         drop(table);
-        self.control.bump_generation();
+        self.control.announce_change();
         Some(removed)
     }
 }

@@ -106,7 +106,7 @@ impl ShmReader {
             endpoint_qos: EndpointQos::new(guid, &spec.qos),
         };
         let slot = context.presence.register(entry)?;
-        let joined_generation = context.control.bump_generation();
+        let joined_generation = context.control.announce_change();
 
         let arrivals = ArrivalTracker::new(&spec);
         let port = SubscriberPort::new(subscriber, factory, context);
@@ -131,7 +131,7 @@ impl ShmReader {
     pub fn identify(&self, guid: Guid) {
         if let Some(slot) = &self.slot {
             slot.slot().identify(guid);
-            self.port.context().control.bump_generation();
+            self.port.context().control.announce_change();
         }
     }
 
@@ -222,7 +222,7 @@ impl Drop for ShmReader {
 
         // Writers unregister us before the subscriber is dropped.
         self.slot = None;
-        self.port.context().control.bump_generation();
+        self.port.context().control.announce_change();
         if self.spec.qos.reliability.is_reliable() {
             self.port.outlive_reader();
         }

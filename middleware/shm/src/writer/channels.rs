@@ -143,7 +143,7 @@ impl ShmWriter {
             let backpressure = self.backpressure.for_another_publisher();
             let mut port =
                 PublisherPort::open(factory, &self.spec, channel, len, budget, backpressure)?;
-            port.generation = self.context.control.bump_generation();
+            port.generation = self.context.control.announce_change();
             *entry = Some(port);
         }
         Ok(entry.as_mut().expect("filled just above"))
@@ -179,7 +179,7 @@ impl ShmWriter {
     ) -> Result<(), ShmError> {
         let Some(port) = &mut self.ports[channel.index()] else { return Ok(()) };
         let mut successor = create_successor(port)?;
-        successor.generation = self.context.control.bump_generation();
+        successor.generation = self.context.control.announce_change();
         self.routes.wake();
 
         let retired = std::mem::replace(port, successor);

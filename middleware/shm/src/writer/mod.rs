@@ -119,7 +119,7 @@ impl ShmWriter {
             endpoint_qos: EndpointQos::new(guid, &spec.qos),
         };
         let slot = context.presence.register(entry)?;
-        context.control.bump_generation();
+        context.control.announce_change();
 
         let mut writer = Self {
             spec: spec.clone(),
@@ -354,7 +354,7 @@ impl Drop for ShmWriter {
 
         // The slot must be free before peers are told to look again.
         self.slot = None;
-        self.context.control.bump_generation();
+        self.context.control.announce_change();
     }
 }
 
