@@ -103,6 +103,8 @@ pub use participant::{
     Builder, EndpointInfo, Event, Participant, ParticipantInfo, RawTopic, TopicInfo, Transports,
 };
 #[doc(hidden)]
+pub use participant::{DiscoveryTimer, Waker};
+#[doc(hidden)]
 pub use reader::Spared;
 pub use reader::{
     CachedReader, CachedSample, Change, InstanceStateKind, LoanedSample, RawCachedReader,

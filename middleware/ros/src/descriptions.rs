@@ -116,6 +116,11 @@ impl TypeRequest {
         }
     }
 
+    /// The time limit is for an answer that nobody collects, since its topic has changed.
+    fn is_asking(&self) -> bool {
+        self.thread.is_some() && self.since.elapsed() < REQUEST_TIMEOUT * MAX_ATTEMPTS as u32
+    }
+
     fn collect_finished_attempt(&mut self) {
         if let Some(thread) = self.thread.take_if(|thread| thread.is_finished()) {
             self.result = thread.join().ok();
@@ -163,6 +168,12 @@ impl Descriptions {
         }
         let mut writers = topic.writers.iter().filter(|writer| writer.type_name == topic.type_name);
         writers.find_map(|writer| writer.qos.ros_type_hash())
+    }
+
+    /// Whether some source is being asked, or has answered since [`of`](Self::of) was called.
+    #[doc(hidden)]
+    pub fn is_asking(&self) -> bool {
+        self.requests.values().any(TypeRequest::is_asking)
     }
 
     /// Advances the request for a topic's type, and returns its state. It never blocks. `known` is

@@ -84,6 +84,18 @@ impl Graph {
         }
     }
 
+    /// Lets the next [`take`](Self::take) be made with another participant.
+    #[doc(hidden)]
+    pub fn drop_reader(&mut self) {
+        self.reader = None;
+    }
+
+    /// Whether a list has arrived that [`take`](Self::take) has not read yet.
+    #[doc(hidden)]
+    pub fn has_news(&self) -> bool {
+        self.reader.as_ref().is_some_and(RawReader::has_pending_samples)
+    }
+
     /// Whether every ROS 2 participant has listed its nodes.
     pub fn is_complete(&self) -> bool {
         self.writers.iter().all(|writer| self.listed.contains_key(writer))

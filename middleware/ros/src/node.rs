@@ -1,18 +1,14 @@
 //! Makes Tidewire's own endpoints appear as nodes of ROS 2, by listing them on
 //! `ros_discovery_info`.
 
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread::JoinHandle;
-use std::time::Duration;
 
-use tidewire_bus::{Guid, Participant, RawWriter, now_ns};
+use tidewire_bus::{DiscoveryTimer, Guid, Participant, RawWriter, Waker, now_ns};
 use tidewire_qos::History;
 use tidewire_qos::names::ROS_GRAPH;
 
 use crate::entities::{self, GidLayout, NodeEntry};
-
-/// How often to check for a ROS 2 participant.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Lists the nodes of a participant, until it is dropped.
 ///
@@ -21,6 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct Node {
     /// Nothing is ever sent. Dropping it tells the thread to end.
     stop: Option<Sender<()>>,
+    waker: Waker,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -44,16 +41,18 @@ impl Node {
     /// No thread can be started.
     pub fn start_all(participant: &Participant, nodes: Vec<NodeEntry>) -> std::io::Result<Self> {
         let (stop, stopped) = channel();
+        let waker = participant.waker();
         let participant = participant.clone();
         let run = move || list_until_stopped(&participant, &nodes, &stopped);
         let thread = std::thread::Builder::new().name("tidewire-ros-node".into()).spawn(run)?;
-        Ok(Self { stop: Some(stop), thread: Some(thread) })
+        Ok(Self { stop: Some(stop), waker, thread: Some(thread) })
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
         drop(self.stop.take());
+        self.waker.wake();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -61,13 +60,18 @@ impl Drop for Node {
 }
 
 fn list_until_stopped(participant: &Participant, nodes: &[NodeEntry], stopped: &Receiver<()>) {
+    let mut discovery = DiscoveryTimer::default();
     let format = loop {
-        if let Some(format) = GraphFormat::discover(participant) {
+        let epoch = participant.epoch();
+        if discovery.poll(participant)
+            && let Some(format) = GraphFormat::discover(participant)
+        {
             break format;
         }
-        if stopped.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+        if stopped.try_recv() != Err(TryRecvError::Empty) {
             return;
         }
+        participant.doze(epoch, discovery.time_left());
     };
 
     match announce(participant, &format, nodes) {

@@ -12,7 +12,9 @@ use tidewire_transport::Prefix;
 use tidewire_transport::dds::{DdsOptions, DiscoveryRange};
 
 use super::core::ParticipantCore;
-use super::{Participant, dispose, interfaces};
+use super::interfaces::{self, InterfaceChoice};
+use super::network_watch::Reach;
+use super::{Participant, dispose};
 use crate::backend::{Backend, DdsParticipant};
 use crate::error::BusError;
 use crate::scope::Scope;
@@ -134,10 +136,12 @@ impl Builder {
 
         let mut dds = None;
         let mut multicast_interfaces = Vec::new();
+        let mut reach = None;
         if transports.dds {
             let started = self.start_dds(domain, &name, security)?;
             dds = Some(started.participant);
             multicast_interfaces = started.multicast_interfaces;
+            reach = started.reach;
         }
 
         // Both transports use one prefix, by which others tell that a DDS peer is local.
@@ -156,6 +160,9 @@ impl Builder {
         }
 
         let core = ParticipantCore::start(name, domain, prefix, dds, shm, multicast_interfaces);
+        if let Some(reach) = reach {
+            core.watch_network(reach, self);
+        }
         Ok(Participant::new(core))
     }
 
@@ -237,12 +244,43 @@ impl Builder {
 
         // Cyclone's own configuration may name interfaces too, but a local range does not apply it.
         let is_configured = !is_local && environment::is_cyclone_configured();
-        if backend == Backend::Cyclone && options.interfaces.is_empty() && !is_configured {
-            options.interfaces = interfaces::default_for_cyclone();
+        let choice = self.interface_choice(backend, &options, is_configured);
+        let reach = choice.map(|choice| Reach {
+            domain,
+            interfaces: choice.current(),
+            choice,
+            uses_multicast: !is_local && (range.is_some() || options.peers.is_empty()),
+            has_remote_peers: options.peers.iter().any(|peer| !peer.is_loopback()),
+        });
+        if let Some(Reach { choice: InterfaceChoice::DefaultOfCyclone, interfaces, .. }) = &reach {
+            interfaces::warn_if_too_many_for_cyclone();
+            options.interfaces = interfaces.iter().map(|used| used.address.into()).collect();
         }
 
         let participant = DdsParticipant::start(backend, options, range)?;
-        Ok(StartedDds { participant, multicast_interfaces })
+        Ok(StartedDds { participant, multicast_interfaces, reach })
+    }
+
+    /// `None` if the choice is left to the user's configuration of Cyclone DDS.
+    fn interface_choice(
+        &self,
+        backend: Backend,
+        options: &DdsOptions,
+        is_cyclone_configured: bool,
+    ) -> Option<InterfaceChoice> {
+        if !self.interfaces.is_empty() {
+            return Some(InterfaceChoice::Named(self.interfaces.clone()));
+        }
+        if !options.interfaces.is_empty() {
+            // The scope has named them.
+            let addresses = options.interfaces.iter().map(ToString::to_string);
+            return Some(InterfaceChoice::Named(addresses.collect()));
+        }
+        match backend {
+            Backend::Cyclone if is_cyclone_configured => None,
+            Backend::Cyclone => Some(InterfaceChoice::DefaultOfCyclone),
+            Backend::RustDds => Some(InterfaceChoice::All),
+        }
     }
 }
 
@@ -250,6 +288,7 @@ struct StartedDds {
     participant: DdsParticipant,
     /// The interfaces on which the bus itself may multicast. An empty list stands for all.
     multicast_interfaces: Vec<IpAddr>,
+    reach: Option<Reach>,
 }
 
 fn default_name() -> String {

@@ -18,12 +18,14 @@ use tidewire_shm::ShmDomain;
 use tidewire_transport::dds::DdsError;
 use tidewire_transport::{EndpointSpec, Prefix};
 
+use super::builder::Builder;
 use super::discovery::{self, Event, TopicInfo};
 use super::heartbeat::Heartbeat;
+use super::network_watch::{NetworkWatch, Reach};
 use super::points::PointCache;
 use super::thread_refs::{EndpointRefs, ThreadRefs, WaiterNotifier};
 use super::threads::StartedThreads;
-use super::wake::EventCount;
+use super::wake::{EventCount, Waker};
 use crate::backend::DdsParticipant;
 use crate::durable::KnownServices;
 use crate::error::BusError;
@@ -32,7 +34,7 @@ use crate::reader::ReaderCore;
 use crate::support::{ActiveTransports, EndpointRole};
 use crate::writer::WriterCore;
 
-/// A wait for matches checks this often, because shared memory wakes no writer when a reader joins.
+/// A wait for matches checks this often, since shared memory collects changes before it tells them.
 const MATCH_POLL_PERIOD: Duration = Duration::from_millis(5);
 
 /// An endpoint of this participant, for discovery listings and match updates.
@@ -69,6 +71,14 @@ impl OwnEndpoint {
     }
 }
 
+/// What a participant with DDS knows of the host's interfaces.
+pub(super) struct Network {
+    pub reach: Reach,
+    pub watch: Option<NetworkWatch>,
+    /// Builds a participant like this one, on the interfaces that the host has then.
+    pub builder: Builder,
+}
+
 pub(crate) struct ParticipantCore {
     pub name: Arc<str>,
     pub domain: u16,
@@ -84,6 +94,7 @@ pub(crate) struct ParticipantCore {
     pub shm: Option<ShmDomain>,
     /// The interfaces that DDS uses; all if empty.
     pub interfaces: Vec<IpAddr>,
+    pub(super) network: OnceLock<Network>,
     endpoints: Mutex<Vec<OwnEndpoint>>,
     /// The application's channels for discovery events.
     pub(super) subscribers: Mutex<Vec<Sender<Event>>>,
@@ -112,6 +123,7 @@ impl ParticipantCore {
             points: PointCache::default(),
             services: KnownServices::default(),
             followers: FollowerTracker::default(),
+            network: OnceLock::new(),
             endpoints: Mutex::default(),
             subscribers: Mutex::default(),
             discovery_count: AtomicU64::new(0),
@@ -133,6 +145,15 @@ impl ParticipantCore {
             core.observe_discovery(dds);
         }
         core
+    }
+
+    pub(super) fn watch_network(&self, reach: Reach, builder: Builder) {
+        let watch = NetworkWatch::start(reach.clone(), Waker(self.wakeups.clone()));
+        let watch = watch.unwrap_or_else(|error| {
+            tracing::info!(%error, "network interfaces that appear later go unnoticed");
+            None
+        });
+        self.network.get_or_init(|| Network { reach, watch, builder });
     }
 
     fn receive_wakeups_from(self: &Arc<Self>, dds: &DdsParticipant) {
@@ -269,5 +290,12 @@ impl ParticipantCore {
     pub fn writers(&self) -> EndpointRefs<WriterCore> {
         let endpoints = self.endpoints.lock();
         self.thread_refs.borrow_endpoints(endpoints.iter().filter_map(OwnEndpoint::writer))
+    }
+}
+
+impl Drop for ParticipantCore {
+    fn drop(&mut self) {
+        // Resting threads end now, and not only after their rest.
+        self.wakeups.wake();
     }
 }

@@ -14,7 +14,7 @@ use tidewire_transport::{Prefix, rtps};
 use super::interfaces;
 
 /// Default multicast group of discovery (RTPS 2.5, 9.6.1.4).
-const MULTICAST_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 0, 1);
+pub(super) const MULTICAST_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 0, 1);
 /// How many participants of a domain on one host have well-known ports.
 const MAX_PARTICIPANTS: u32 = 120;
 /// Each participant has one port for discovery, and the next for data.

@@ -12,6 +12,7 @@ use tidewire_qos::policy::LivelinessKind;
 use tidewire_shm::monotonic_ns;
 
 use super::core::ParticipantCore;
+use super::threads::NextRound;
 use crate::error::BusError;
 use crate::liveliness::Lease;
 
@@ -59,7 +60,7 @@ impl ParticipantCore {
         self.spawn_periodic(HEARTBEAT_PERIOD, "tidewire-pulse", &self.heartbeat.started, Self::beat)
     }
 
-    fn beat(&self) {
+    fn beat(&self) -> NextRound {
         let heartbeat = &self.heartbeat;
         let now = monotonic_ns();
         let previous_beat = heartbeat.last_beat.swap(now, Ordering::Relaxed);
@@ -82,6 +83,7 @@ impl ParticipantCore {
                 shortest_lease = shortest_lease.min(lease.nanos);
             }
         }
+        let next_round = NextRound::due_if(!leases.is_empty());
         drop(leases);
 
         // Writes to local readers also assert the writers that remote readers match.
@@ -93,5 +95,6 @@ impl ParticipantCore {
         if any_lost {
             self.wakeups.wake();
         }
+        next_round
     }
 }

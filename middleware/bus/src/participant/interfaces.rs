@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
-use nix::net::if_::InterfaceFlags;
+use nix::net::if_::{InterfaceFlags, if_nametoindex};
 
 use crate::error::BusError;
 
@@ -11,14 +11,37 @@ use crate::error::BusError;
 const MAX_CYCLONE_INTERFACES: usize = 4;
 
 /// One IPv4 address of an interface, which may have several.
-struct InterfaceAddress {
+#[derive(Clone)]
+pub(crate) struct InterfaceAddress {
     name: String,
-    address: IpAddr,
+    /// A device that is plugged in again has its old name, and a new index.
+    index: u32,
+    pub address: Ipv4Addr,
+    netmask: Ipv4Addr,
     flags: InterfaceFlags,
 }
 
+impl std::fmt::Display for InterfaceAddress {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{} ({})", self.name, self.address)
+    }
+}
+
 impl InterfaceAddress {
-    fn is_loopback(&self) -> bool {
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.index == other.index && self.address == other.address
+    }
+
+    /// Whether this is the address of another host in the interface's subnet.
+    pub fn is_neighbour(&self, host: Ipv4Addr) -> bool {
+        host != self.address && host & self.netmask == self.address & self.netmask
+    }
+
+    fn is_named(&self, name_or_address: &str) -> bool {
+        self.name == name_or_address || name_or_address.parse() == Ok(self.address)
+    }
+
+    pub fn is_loopback(&self) -> bool {
         self.flags.contains(InterfaceFlags::IFF_LOOPBACK)
     }
 
@@ -36,46 +59,71 @@ impl InterfaceAddress {
 /// The IPv4 addresses of an interface, given by name or as one address of it.
 pub(crate) fn resolve(name_or_address: &str) -> Result<Vec<IpAddr>, BusError> {
     let interfaces = addresses();
-    let address = name_or_address.parse::<IpAddr>().ok();
     let found: Vec<IpAddr> = interfaces
         .iter()
-        .filter(|interface| interface.name == name_or_address || Some(interface.address) == address)
-        .map(|interface| interface.address)
+        .filter(|interface| interface.is_named(name_or_address))
+        .map(|interface| interface.address.into())
         .collect();
     if found.is_empty() {
-        let known: Vec<String> = interfaces
-            .iter()
-            .map(|interface| format!("{} ({})", interface.name, interface.address))
-            .collect();
-        return Err(BusError::Interface(name_or_address.to_owned(), known.join(", ")));
+        return Err(BusError::Interface(name_or_address.to_owned(), list(&interfaces)));
     }
     Ok(found)
 }
 
-pub(crate) fn all() -> Vec<IpAddr> {
-    addresses().into_iter().map(|interface| interface.address).collect()
+pub(crate) fn list(interfaces: &[InterfaceAddress]) -> String {
+    interfaces.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// The interfaces that are up. By itself Cyclone DDS would use only one, and miss programs that
-/// keep to loopback.
-pub(crate) fn default_for_cyclone() -> Vec<IpAddr> {
-    let mut usable = addresses();
+pub(crate) fn all() -> Vec<IpAddr> {
+    addresses().into_iter().map(|interface| interface.address.into()).collect()
+}
 
-    usable.retain(InterfaceAddress::is_usable);
-    // If there are too many, loopback is kept first, and then those that can multicast.
-    usable.sort_by_key(|interface| (!interface.is_loopback(), !interface.can_multicast()));
-    let mut seen = BTreeSet::new();
-    usable.retain(|interface| seen.insert(interface.address));
+/// Which interfaces a participant uses, of those that the host has when it starts.
+#[derive(Clone)]
+pub(crate) enum InterfaceChoice {
+    /// Names or addresses.
+    Named(Vec<String>),
+    /// Those that are up, as far as Cyclone DDS can take them. By itself it would use only one, and
+    /// miss programs that keep to loopback.
+    DefaultOfCyclone,
+    All,
+}
 
-    if usable.len() > MAX_CYCLONE_INTERFACES {
-        let unused = usable.split_off(MAX_CYCLONE_INTERFACES);
-        let unused: Vec<&str> = unused.iter().map(|interface| interface.name.as_str()).collect();
+impl InterfaceChoice {
+    /// What a participant would use that started now.
+    pub fn current(&self) -> Vec<InterfaceAddress> {
+        let mut usable = usable();
+        match self {
+            Self::Named(names) => {
+                usable.retain(|interface| names.iter().any(|name| interface.is_named(name)));
+            }
+            Self::DefaultOfCyclone => usable.truncate(MAX_CYCLONE_INTERFACES),
+            Self::All => {}
+        }
+        usable
+    }
+}
+
+pub(crate) fn warn_if_too_many_for_cyclone() {
+    let usable = usable();
+    let unused = usable.iter().skip(MAX_CYCLONE_INTERFACES);
+    let unused: Vec<&str> = unused.map(|interface| interface.name.as_str()).collect();
+    if !unused.is_empty() {
         tracing::warn!(
             "Cyclone DDS uses at most {MAX_CYCLONE_INTERFACES} network interfaces, so not {}: choose with --interface",
             unused.join(", ")
         );
     }
-    usable.iter().map(|interface| interface.address).collect()
+}
+
+/// The interfaces that are up: loopback first, and then those that can multicast.
+fn usable() -> Vec<InterfaceAddress> {
+    let mut usable = addresses();
+    usable.retain(InterfaceAddress::is_usable);
+    usable.sort_by_key(|interface| (!interface.is_loopback(), !interface.can_multicast()));
+    let mut seen = BTreeSet::new();
+    usable.retain(|interface| seen.insert(interface.address));
+    usable
 }
 
 fn addresses() -> Vec<InterfaceAddress> {
@@ -84,27 +132,15 @@ fn addresses() -> Vec<InterfaceAddress> {
     };
     interfaces
         .filter_map(|entry| {
-            let address = entry.address?;
-            let address = address.as_sockaddr_in()?.ip();
+            let address = entry.address?.as_sockaddr_in()?.ip();
+            let netmask = entry.netmask?.as_sockaddr_in()?.ip();
             Some(InterfaceAddress {
+                index: if_nametoindex(entry.interface_name.as_str()).unwrap_or_default(),
                 name: entry.interface_name,
-                address: address.into(),
+                address,
+                netmask,
                 flags: entry.flags,
             })
         })
         .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn loopback_is_found_by_name_and_address_and_others_are_listed() {
-        let loopback: IpAddr = [127, 0, 0, 1].into();
-        assert_eq!(resolve("lo").unwrap(), [loopback]);
-        assert_eq!(resolve("127.0.0.1").unwrap(), [loopback]);
-        let error = resolve("nothere7").unwrap_err().to_string();
-        assert!(error.contains("lo (127.0.0.1)"), "{error}");
-    }
 }

@@ -16,10 +16,12 @@
 mod builder;
 mod core;
 mod discovery;
+mod discovery_timer;
 mod dispose;
 mod events;
 mod heartbeat;
 mod interfaces;
+mod network_watch;
 mod points;
 mod refusals;
 mod thread_refs;
@@ -40,8 +42,10 @@ use tidewire_transport::{EndpointSpec, Prefix, Waiting};
 pub use builder::{Builder, Transports};
 pub(crate) use core::{OwnEndpoint, OwnWriter, ParticipantCore};
 pub use discovery::{EndpointInfo, Event, ParticipantInfo, TopicInfo};
+pub use discovery_timer::DiscoveryTimer;
 pub(crate) use points::LastPoint;
 pub(crate) use thread_refs::{ParticipantRef, ThreadRefs};
+pub use wake::Waker;
 
 use crate::error::BusError;
 use crate::reader::{CachedReader, RawCachedReader, RawReader, Reader, ReaderKind};
@@ -74,6 +78,8 @@ pub struct Participant {
     // This field is dropped before `_shutdown`, which waits for the remaining references.
     pub(crate) core: Arc<ParticipantCore>,
     _shutdown: ShutdownGuard,
+    /// The kind of the raw readers without a cache that this handle creates.
+    raw_reader_kind: ReaderKind,
 }
 
 /// Dropping this waits until no background thread holds the participant.
@@ -97,7 +103,7 @@ impl Participant {
     pub(crate) fn new(core: Arc<ParticipantCore>) -> Self {
         let shutdown =
             ShutdownGuard { core: Arc::downgrade(&core), thread_refs: core.thread_refs.clone() };
-        Self { core, _shutdown: shutdown }
+        Self { core, _shutdown: shutdown, raw_reader_kind: ReaderKind::Plain }
     }
 
     /// Starts to configure a participant. The defaults are the domain in `TIDEWIRE_DOMAIN` or else
@@ -152,7 +158,7 @@ impl Participant {
     /// A reader of serialised payloads. It cannot distinguish instances: samples from DDS have a
     /// zero key hash. See [`raw_reader_of`](Self::raw_reader_of).
     pub fn raw_reader(&self, topic: &RawTopic, qos: &Qos) -> Result<RawReader, BusError> {
-        RawReader::new(&self.core, topic, None, qos, None, ReaderKind::Plain)
+        RawReader::new(&self.core, topic, None, qos, None, self.raw_reader_kind)
     }
 
     /// A reader of serialised payloads that knows the type, so that every sample has its key hash.
@@ -162,7 +168,7 @@ impl Participant {
         ty: &TypeHandle,
         qos: &Qos,
     ) -> Result<RawReader, BusError> {
-        RawReader::new(&self.core, topic, Some(ty), qos, None, ReaderKind::Plain)
+        RawReader::new(&self.core, topic, Some(ty), qos, None, self.raw_reader_kind)
     }
 
     /// Like [`raw_reader_of`](Self::raw_reader_of), with a content filter. See
@@ -179,7 +185,7 @@ impl Participant {
         parameters: &[&str],
     ) -> Result<RawReader, BusError> {
         let filter = Filter::new(ty, expression, parameters)?;
-        RawReader::new(&self.core, topic, Some(ty), qos, Some(filter), ReaderKind::Plain)
+        RawReader::new(&self.core, topic, Some(ty), qos, Some(filter), self.raw_reader_kind)
     }
 
     /// A reader of `T` with a DDS reader cache: read or take by state and by instance. Only this
@@ -331,6 +337,15 @@ impl Participant {
         }
     }
 
+    /// Like [`wait_since`](Self::wait_since), for a thread that is in no hurry. It never spins, and
+    /// on a busy bus it wakes only 50 times a second.
+    #[doc(hidden)]
+    pub fn doze(&self, epoch: u32, timeout: Duration) {
+        const MIN_DOZE: Duration = Duration::from_millis(20);
+        std::thread::sleep(MIN_DOZE.min(timeout));
+        self.core.wakeups.sleep_since(epoch, timeout.saturating_sub(MIN_DOZE));
+    }
+
     /// The participant's name. It is the collection point of its samples, unless their type names
     /// another.
     pub fn name(&self) -> &str {
@@ -355,6 +370,50 @@ impl Participant {
         if let Some(shm) = &self.core.shm {
             shm.ignore_own_writers();
         }
+    }
+
+    /// A handle for making the raw readers of a topic that has these writers.
+    ///
+    /// A reader's side in shared memory takes 0.6 MB, and time in each take. So if none of the
+    /// writers uses shared memory, the readers leave it out until [`RawReader::prepare_for`] is told of
+    /// one that does.
+    #[doc(hidden)]
+    pub fn for_readers_of(&self, writers: &[EndpointInfo]) -> Self {
+        let has_local_writer = writers.iter().any(|writer| writer.local);
+        let raw_reader_kind =
+            if has_local_writer { ReaderKind::Plain } else { ReaderKind::PlainOnDds };
+        Self { raw_reader_kind, ..self.clone() }
+    }
+
+    /// Where DDS looks for other participants, in words, unless its own configuration decides that.
+    #[doc(hidden)]
+    pub fn reach(&self) -> Option<String> {
+        Some(self.core.network.get()?.reach.to_string())
+    }
+
+    /// Names, once, a network interface that came up too late for this participant and has others of
+    /// its domain. The participant is woken for that. A program that calls this is expected to
+    /// [`rejoin`](Self::rejoin), and all others warn their user.
+    #[doc(hidden)]
+    pub fn take_missed_interface(&self) -> Option<String> {
+        self.core.network.get()?.watch.as_ref()?.take_missed()
+    }
+
+    /// Another participant with the settings of this one, on the interfaces that the host has now.
+    ///
+    /// # Errors
+    /// As for [`Builder::build`].
+    #[doc(hidden)]
+    pub fn rejoin(&self) -> Result<Self, BusError> {
+        match self.core.network.get() {
+            Some(network) => network.builder.clone().build(),
+            None => Ok(self.clone()),
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn waker(&self) -> Waker {
+        Waker(self.core.wakeups.clone())
     }
 
     /// Announces to the domain that another participant was killed. Otherwise its RELIABLE readers

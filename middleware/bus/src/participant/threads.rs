@@ -2,6 +2,10 @@
 //!
 //! A thread runs its task either periodically or after each wake-up of the participant. It holds
 //! the participant only for one round at a time, and ends once that is gone.
+//!
+//! A periodic thread *rests* while nothing happens: samples and changes of discovery wake the
+//! participant, so without a wake-up its task would find nothing new. A task that also depends on
+//! the time says so with [`NextRound::Due`].
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -26,6 +30,28 @@ const RELIEF_PERIOD: Duration = Duration::from_millis(20);
 /// shutdown.
 const LISTEN_PERIOD: Duration = Duration::from_millis(20);
 
+/// A periodic thread rests after this many rounds without a wake-up. It takes more than one round
+/// to see that a reader is behind.
+const ROUNDS_BEFORE_REST: u32 = 4;
+
+/// A rest lasts at most this many periods, since some findings of a take, such as a lost sample,
+/// come with no wake-up.
+const MAX_REST_PERIODS: u32 = 400;
+
+/// What a periodic task needs after a round.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum NextRound {
+    /// It has a timer or unfinished work.
+    Due,
+    OnWakeup,
+}
+
+impl NextRound {
+    pub(super) fn due_if(is_due: bool) -> Self {
+        if is_due { Self::Due } else { Self::OnWakeup }
+    }
+}
+
 /// Each field is set by the one caller that goes on to start that thread.
 #[derive(Default)]
 pub(super) struct StartedThreads {
@@ -40,9 +66,11 @@ impl ParticipantCore {
     /// Starts the thread that sends history to late joiners on shared memory, unless it is running.
     pub fn start_serving_late_joiners(self: &Arc<Self>) -> Result<(), BusError> {
         self.spawn_periodic(HISTORY_PERIOD, "tidewire-late", &self.threads.late_joiners, |core| {
+            let mut has_served_all = true;
             for writer in core.writers().iter() {
-                writer.serve_late_joiners();
+                has_served_all &= writer.try_serve_late_joiners();
             }
+            NextRound::due_if(!has_served_all)
         })
     }
 
@@ -51,16 +79,20 @@ impl ParticipantCore {
         self.spawn_periodic(MONITOR_PERIOD, "tidewire-watch", &self.threads.monitor, |core| {
             let now = now_ns();
             let mut must_wake = false;
+            let mut has_timers = false;
             for reader in core.readers().iter() {
                 must_wake |= reader.monitor(now);
                 must_wake |= reader.monitor_liveliness();
+                has_timers |= reader.has_timers();
             }
             for writer in core.writers().iter() {
                 must_wake |= writer.monitor(now);
+                has_timers |= writer.has_deadline();
             }
             if must_wake {
                 core.wakeups.wake();
             }
+            NextRound::due_if(has_timers)
         })
     }
 
@@ -74,6 +106,7 @@ impl ParticipantCore {
             if must_wake {
                 core.wakeups.wake();
             }
+            NextRound::OnWakeup
         })
     }
 
@@ -112,18 +145,32 @@ impl ParticipantCore {
         period: Duration,
         name: &str,
         started: &OnceLock<()>,
-        task: fn(&Self),
+        task: fn(&Self) -> NextRound,
     ) -> Result<(), BusError> {
         if started.set(()).is_err() {
+            // The thread may be resting, and has a new endpoint to look after.
+            self.wakeups.wake();
             return Ok(());
         }
         let weak = Arc::downgrade(self);
         let thread_refs = self.thread_refs.clone();
+        let wakeups = self.wakeups.clone();
         std::thread::Builder::new().name(name.into()).spawn(move || {
+            let mut seen = wakeups.epoch();
+            let mut quiet_rounds = 0;
             loop {
+                if quiet_rounds >= ROUNDS_BEFORE_REST {
+                    wakeups.sleep_since(seen, period * MAX_REST_PERIODS);
+                }
                 std::thread::sleep(period);
+
+                // The epoch is read first, so that a wake-up during the round prevents the rest.
+                let epoch = wakeups.epoch();
                 let Some(core) = thread_refs.borrow(&weak) else { return };
-                task(&core);
+                let next_round = task(&core);
+                let is_quiet = next_round == NextRound::OnWakeup && epoch == seen;
+                quiet_rounds = if is_quiet { ROUNDS_BEFORE_REST.min(quiet_rounds + 1) } else { 0 };
+                seen = epoch;
             }
         })?;
         Ok(())

@@ -5,11 +5,12 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
-use tidewire_shm::ShmDomain;
+use tidewire_shm::{Doorbell, ShmDomain};
 
 /// An event count: an epoch, and the threads that sleep until it changes.
 pub(crate) struct EventCount {
@@ -22,7 +23,7 @@ pub(crate) struct EventCount {
 
 enum WakeMechanism {
     /// A futex in shared memory, which writers in other processes wake, too.
-    SharedMemory(ShmDomain),
+    SharedMemory(Doorbell),
     /// A condition variable, for a participant without shared memory.
     InProcess { epoch: AtomicU32, lock: Mutex<()>, changed: Condvar },
 }
@@ -37,7 +38,7 @@ impl EventCount {
     pub fn new(shm: Option<&ShmDomain>) -> Self {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         let mechanism = match shm {
-            Some(shm) => WakeMechanism::SharedMemory(shm.clone()),
+            Some(shm) => WakeMechanism::SharedMemory(shm.doorbell()),
             None => WakeMechanism::InProcess {
                 epoch: AtomicU32::new(1),
                 lock: Mutex::new(()),
@@ -49,14 +50,14 @@ impl EventCount {
 
     pub fn epoch(&self) -> u32 {
         match &self.mechanism {
-            WakeMechanism::SharedMemory(shm) => shm.epoch(),
+            WakeMechanism::SharedMemory(doorbell) => doorbell.epoch(),
             WakeMechanism::InProcess { epoch, .. } => epoch.load(Ordering::Acquire),
         }
     }
 
     pub fn wake(&self) {
         match &self.mechanism {
-            WakeMechanism::SharedMemory(shm) => shm.wake_self(),
+            WakeMechanism::SharedMemory(doorbell) => doorbell.ring(),
             WakeMechanism::InProcess { epoch, lock, changed } => {
                 epoch.fetch_add(1, Ordering::Release);
                 // Taking the lock ensures that no waiter is between checking the epoch and
@@ -70,7 +71,7 @@ impl EventCount {
     /// Blocks until the epoch is no longer `seen`. Returns false on timeout.
     pub fn wait_since(&self, seen: u32, timeout: Duration) -> bool {
         match &self.mechanism {
-            WakeMechanism::SharedMemory(shm) => shm.wait(seen, timeout),
+            WakeMechanism::SharedMemory(doorbell) => doorbell.wait(seen, timeout),
             WakeMechanism::InProcess { epoch, lock, changed } => {
                 let deadline = tidewire_transport::deadline_after(timeout);
                 let mut guard = lock.lock();
@@ -81,6 +82,14 @@ impl EventCount {
                 }
                 true
             }
+        }
+    }
+
+    /// Like [`wait_since`](Self::wait_since), for a background thread, which must not spin.
+    pub fn sleep_since(&self, seen: u32, timeout: Duration) -> bool {
+        match &self.mechanism {
+            WakeMechanism::SharedMemory(doorbell) => doorbell.sleep(seen, timeout),
+            WakeMechanism::InProcess { .. } => self.wait_since(seen, timeout),
         }
     }
 
@@ -113,6 +122,18 @@ impl EventCount {
         let epoch = self.epoch();
         LAST_EPOCHS.with_borrow_mut(|epochs| epochs.insert(self.id, epoch));
         woken
+    }
+}
+
+/// Ends the [waits](super::Participant::wait) on a participant from another thread. It does not
+/// keep the participant alive.
+#[derive(Clone)]
+pub struct Waker(pub(super) Arc<EventCount>);
+
+impl Waker {
+    /// Wakes the threads that wait now, and those that have read the epoch before.
+    pub fn wake(&self) {
+        self.0.wake();
     }
 }
 

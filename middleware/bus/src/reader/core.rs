@@ -68,6 +68,8 @@ const HISTORY_POLL_PERIOD: Duration = Duration::from_millis(100);
 pub(crate) enum ReaderKind {
     /// The reader only queues samples until they are taken.
     Plain,
+    /// A plain reader that has only its DDS side until [`ReaderCore::join_shared_memory`].
+    PlainOnDds,
     /// The reader keeps samples by instance, with the states of the DDS standard.
     Cached,
 }
@@ -82,7 +84,7 @@ pub(crate) struct ReaderCore {
     // What a take works on.
     pub(super) incoming: Arc<IncomingSamples>,
     /// The port of `state.shm`, for samples that outlive the lock.
-    pub(super) port: Option<Arc<SubscriberPort>>,
+    pub(super) port: OnceLock<Arc<SubscriberPort>>,
     /// A [`Latch`] is a mutex on a single flag.
     pub(super) state: Latch<TakeState>,
     /// The samples taken so far. Only the holder of `state` may step it.
@@ -183,28 +185,29 @@ impl ReaderCore {
         } else {
             participant.allocate_guid(&spec, EndpointRole::Reader)
         };
-        let shm =
-            participant.shm.as_ref().map(|shm| shm.reader(&spec, initial_guid)).transpose()?;
+        let joins_later = kind == ReaderKind::PlainOnDds && participant.dds.is_some();
+        let shm = match &participant.shm {
+            Some(domain) if !joins_later => Some(domain.reader(&spec, initial_guid)?),
+            _ => None,
+        };
         let dds =
             participant.dds.as_ref().map(|dds| dds.reader(&spec, incoming.clone())).transpose()?;
         let guid = dds.as_ref().map_or(initial_guid, DdsReader::guid);
-        if let Some(shm) = &shm {
-            if dds.is_some() {
-                shm.identify(guid);
-            }
-            incoming.liveliness().lock().watch_local_writers(shm.watch());
+        if let Some(shm) = &shm
+            && dds.is_some()
+        {
+            shm.identify(guid);
         }
 
         let has_lease = !spec.qos.liveliness.lease.is_infinite();
-        let joined = shm.as_ref().map_or(0, ShmReader::joined);
         let reader = Arc::new(Self {
             guid,
             participant: participant.clone(),
             incoming,
-            port: shm.as_ref().map(ShmReader::port),
+            port: OnceLock::new(),
             state: Latch::new(TakeState {
-                shm,
-                dedup: Deduplicator::new(spec.qos.reliability.is_reliable(), joined),
+                shm: None,
+                dedup: Deduplicator::new(spec.qos.reliability.is_reliable(), 0),
                 point: LastPoint::default(),
                 dds_first: false,
                 run: Vec::new(),
@@ -228,11 +231,35 @@ impl ReaderCore {
             spec,
         });
 
+        if let Some(shm) = shm {
+            reader.attach(shm, &mut reader.state.lock());
+        }
         reader.start()?;
         if kind == ReaderKind::Cached {
             reader.enable_cache()?;
         }
         Ok(reader)
+    }
+
+    /// Gives the reader its side in shared memory, unless it has one or its participant has none.
+    pub fn join_shared_memory(&self) -> Result<(), BusError> {
+        let Some(domain) = &self.participant.shm else { return Ok(()) };
+        if self.port.get().is_some() {
+            return Ok(());
+        }
+        let mut state = self.state.lock();
+        if state.shm.is_none() {
+            self.attach(domain.reader(&self.spec, self.guid)?, &mut state);
+        }
+        drop(state);
+        self.start_relief_if_needed()
+    }
+
+    fn attach(&self, shm: ShmReader, state: &mut TakeState) {
+        self.incoming.liveliness().lock().watch_local_writers(shm.watch());
+        self.port.get_or_init(|| shm.port());
+        state.dedup = Deduplicator::new(self.spec.qos.reliability.is_reliable(), shm.joined());
+        state.shm = Some(shm);
     }
 
     /// Lets discovery events and background threads reach this reader, and requests its history.
@@ -446,7 +473,7 @@ fn check_policies(
             let qos = Qos { reader_data_lifecycle: Default::default(), ..spec.qos.clone() };
             support::check(&spec.topic, &qos, EndpointRole::Reader, transports)?;
         }
-        ReaderKind::Plain => {
+        ReaderKind::Plain | ReaderKind::PlainOnDds => {
             support::check(&spec.topic, &spec.qos, EndpointRole::Reader, transports)?;
             support::check_limits(spec)?;
         }

@@ -35,6 +35,13 @@ impl ReaderCore {
         has_missed || has_lost || self.monitor_held(now)
     }
 
+    /// Whether the checks can find something new merely because time has passed.
+    pub fn has_timers(&self) -> bool {
+        self.is_monitored
+            || self.incoming.shared_filters.holds_last()
+            || self.cache.get().is_some_and(|cache| cache.may_purge())
+    }
+
     /// Returns whether samples were lost since the last check.
     fn monitor_losses(&self) -> bool {
         // If a take holds the lock, the next check reports the loss.

@@ -24,6 +24,21 @@ pub struct RawReader {
 }
 
 impl RawReader {
+    #[doc(hidden)]
+    pub fn has_pending_samples(&self) -> bool {
+        self.core.has_pending_samples()
+    }
+
+    /// Prepares for a writer that has appeared: see
+    /// [`Participant::for_readers_of`](crate::Participant::for_readers_of).
+    ///
+    /// # Errors
+    /// [`BusError::Shm`] if the writer uses shared memory, and the reader cannot.
+    #[doc(hidden)]
+    pub fn prepare_for(&self, writer: &crate::EndpointInfo) -> Result<(), BusError> {
+        if writer.local { self.core.join_shared_memory() } else { Ok(()) }
+    }
+
     pub(crate) fn new(
         participant: &Arc<ParticipantCore>,
         topic: &RawTopic,

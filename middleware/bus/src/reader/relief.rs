@@ -35,16 +35,22 @@ impl RawReader {
         if spared == Spared::All {
             reader.incoming.stop_pressing();
         }
-        // Only a RELIABLE reader with shared memory can block local writers.
-        if reader.port.is_none() || !reader.spec.qos.reliability.is_reliable() {
-            return Ok(());
+        // Only a RELIABLE reader can block local writers.
+        if reader.spec.qos.reliability.is_reliable() {
+            let _ = reader.spared.set(spared);
         }
-        let _ = reader.spared.set(spared);
-        reader.participant.start_relief()
+        reader.start_relief_if_needed()
     }
 }
 
 impl ReaderCore {
+    pub(super) fn start_relief_if_needed(&self) -> Result<(), BusError> {
+        if self.spared.get().is_none() || self.port.get().is_none() {
+            return Ok(());
+        }
+        self.participant.start_relief()
+    }
+
     /// Empties the queue in shared memory, if the application has not done so since the last call.
     /// Returns whether to wake it.
     pub fn relieve_writers(&self) -> bool {

@@ -35,7 +35,7 @@ impl ReaderCore {
         &self,
         state: &mut TakeState,
     ) -> Result<Option<PassedShmSample<'_>>, BoxedError> {
-        let Some(port) = &self.port else { return Ok(None) };
+        let Some(port) = self.port.get() else { return Ok(None) };
         let TakeState { shm: Some(shm), dedup, .. } = state else { return Ok(None) };
 
         let has_policies = self.is_monitored || self.durable || self.incoming.may_filter();

@@ -75,8 +75,7 @@ impl WaitSet {
             });
         }
         if matches!(condition, Condition::Status(_)) {
-            // Shared memory sends no wake-up when endpoints come and go, so the monitor thread
-            // polls for that.
+            // The monitor thread updates the statuses when endpoints come and go.
             participant.start_monitor()?;
         }
         let mut conditions = self.conditions.lock();

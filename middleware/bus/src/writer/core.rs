@@ -237,13 +237,14 @@ impl WriterCore {
     }
 
     /// Sends history to new shared-memory readers, even while the writer is idle.
-    pub fn serve_late_joiners(&self) {
-        // A write in progress serves them itself, and must not block the other writers.
-        if self.is_durable()
-            && let Some(mut state) = self.state.try_lock()
-        {
-            self.serve_new_readers(&mut state);
+    /// Returns false if a write is in progress, which must not hold up the other writers.
+    pub fn try_serve_late_joiners(&self) -> bool {
+        if !self.is_durable() {
+            return true;
         }
+        let Some(mut state) = self.state.try_lock() else { return false };
+        self.serve_new_readers(&mut state);
+        true
     }
 
     /// Sends the history if a reader has joined. This check is inlined into every write.

@@ -143,6 +143,11 @@ impl ReaderCache {
         }
     }
 
+    /// Whether samples or instances can expire. A cache that is in use counts as such.
+    pub fn may_purge(&self) -> bool {
+        self.state.try_lock().is_none_or(|state| state.store.may_purge())
+    }
+
     /// Reads SAMPLE_REJECTED, and resets its change count.
     pub fn read_rejected(&self, reader: &ReaderCore) -> SampleRejected {
         self.refresh(reader);

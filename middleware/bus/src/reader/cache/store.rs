@@ -162,16 +162,20 @@ impl InstanceStore {
         ended
     }
 
+    pub fn may_purge(&self) -> bool {
+        self.has_lifespans
+            || !self.delays.autopurge_disposed_samples_delay.is_infinite()
+            || !self.delays.autopurge_nowriter_samples_delay.is_infinite()
+    }
+
     /// Drops expired samples (LIFESPAN) and purges ended instances (READER_DATA_LIFECYCLE, DDS 1.4,
     /// 2.2.3.22). Returns true if an ended instance was affected.
     pub fn purge(&mut self, now: i64) -> bool {
-        let delays = self.delays;
-        let never_purges = delays.autopurge_disposed_samples_delay.is_infinite()
-            && delays.autopurge_nowriter_samples_delay.is_infinite();
-        if never_purges && !self.has_lifespans {
+        if !self.may_purge() {
             return false;
         }
 
+        let delays = self.delays;
         let mut purged = false;
         self.instances.retain(|_, instance| {
             self.data_count -=
