@@ -113,7 +113,9 @@ impl Flusher {
             if state.closing {
                 return None;
             }
-            self.shared.wake_flush.wait_for(&mut state, POLL_INTERVAL);
+            // Rows that come later are not due for their age before `block_age` has passed.
+            let pause = if has_rows { POLL_INTERVAL } else { options.block_age.max(POLL_INTERVAL) };
+            self.shared.wake_flush.wait_for(&mut state, pause);
         }
         None
     }

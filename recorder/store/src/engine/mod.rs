@@ -31,8 +31,10 @@ mod sample_files;
 mod sample_writer;
 mod seal;
 mod shared;
+mod space;
 mod state;
 pub mod stats;
+mod sync_listeners;
 mod threads;
 mod write;
 

@@ -92,7 +92,11 @@ impl Sealer {
             }
 
             self.release_spare_if_idle(&mut state);
-            shared.wake_seal.wait_for(&mut state, poll_interval);
+            // Samples that come later are not due for their age before `block_age` has passed.
+            let is_idle = state.samples.first_seq().is_none()
+                && self.rate_checked_seq == state.journal.last_seq();
+            let pause = if is_idle { block_age.max(poll_interval) } else { poll_interval };
+            shared.wake_seal.wait_for(&mut state, pause);
         }
         None
     }

@@ -19,6 +19,7 @@ use tidewire_table::{DATABASE, Registry, TableName};
 use super::expiry_time::ExpiryTime;
 use super::rewrite_lock::RewriteLock;
 use super::state::EngineState;
+use super::sync_listeners::SyncListeners;
 use crate::base::{Activity, Problem, StoreError, StoreOptions, WorkerStatus, now_ns};
 use crate::catalog::{Retention, cutoff};
 use crate::index::{Entry, Index, LateRows, Rollup, TierAccess};
@@ -45,8 +46,9 @@ pub struct Shared {
     pub wake_maintenance: Condvar,
     /// Wakes threads that wait for a commit, a flush, or the end of backpressure.
     pub progress: Condvar,
-    /// The last seq of the last group commit.
+    /// The last seq of the last group commit that is synced.
     pub acknowledged: AtomicU64,
+    pub sync_listeners: SyncListeners,
     /// The first seq of a bulk load whose files are not listed yet, or `u64::MAX`.
     pub first_loading_seq: AtomicU64,
     /// Every seq below this one is in a file, so the journal no longer needs it.

@@ -308,9 +308,36 @@ impl Store {
         self.shared.durable_seq()
     }
 
+    /// Calls `listener` whenever [`acknowledged`](Self::acknowledged) may have risen, until its last
+    /// clone is dropped. It runs on the commit thread, and must not block.
+    #[doc(hidden)]
+    pub fn listen_for_syncs(&self, listener: &Arc<dyn Fn() + Send + Sync>) {
+        self.shared.sync_listeners.add(listener);
+    }
+
     /// Changes [`StoreOptions::commit_interval`], from the next commit on.
     pub fn commit_every(&self, interval: std::time::Duration) {
         *self.shared.commit_interval.lock() = interval;
+    }
+
+    /// Lets a group commit that nobody waits for stay unsynced for up to `interval`, which spares a
+    /// flash device. Such a commit survives the process and readers see it, but it is
+    /// [acknowledged](Self::acknowledged) only after the sync. By default each commit is synced.
+    pub fn sync_every(&self, interval: std::time::Duration) {
+        self.shared.state.lock().journal.sync_interval = interval;
+    }
+
+    /// Has everything appended so far synced with the next group commit, and does not wait for that.
+    pub fn sync_soon(&self) {
+        self.shared.state.lock().journal.request_sync();
+        self.shared.wake_commit.notify_one();
+    }
+
+    /// The highest journal seq that readers see, whether or not it is on disk. It never decreases.
+    pub fn committed(&self) -> u64 {
+        let written = self.shared.state.lock().journal.written_seq();
+        // IMPORTANT: read last. A bulk load gets its seqs before the journal passes them.
+        written.min(self.shared.first_loading_seq.load(Ordering::Acquire) - 1)
     }
 
     /// Returns once everything appended so far is on disk.

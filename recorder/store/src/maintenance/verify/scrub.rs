@@ -17,7 +17,11 @@ use crate::index::Entry;
 /// The scrub rests this many times as long as it works: it takes 1 % of a CPU.
 const REST_FACTOR: u32 = 99;
 
-const PASS_INTERVAL: Duration = Duration::from_secs(5);
+/// Between passes it rests for a tenth of the time since its start, within these bounds. A small
+/// recording would otherwise be read all day long.
+const MIN_PASS_INTERVAL: Duration = Duration::from_secs(5);
+const MAX_PASS_INTERVAL: Duration = Duration::from_secs(3600);
+const UPTIME_PER_PASS_INTERVAL: u32 = 10;
 
 /// Scrubs a store until it is dropped. [`Store::damage`](crate::Store::damage) has the findings.
 ///
@@ -57,7 +61,8 @@ impl Drop for Scrub {
 }
 
 fn run(shared: &Weak<Shared>, stopped: &Receiver<()>) {
-    while rest(stopped, PASS_INTERVAL)
+    let started = Instant::now();
+    while rest(stopped, pass_interval(started.elapsed()))
         && let Some(shared) = shared.upgrade()
     {
         let mut working_since = Instant::now();
@@ -67,6 +72,10 @@ fn run(shared: &Weak<Shared>, stopped: &Receiver<()>) {
             proceeds
         });
     }
+}
+
+fn pass_interval(uptime: Duration) -> Duration {
+    (uptime / UPTIME_PER_PASS_INTERVAL).clamp(MIN_PASS_INTERVAL, MAX_PASS_INTERVAL)
 }
 
 /// Sleeps for `pause`. Returns `false` as soon as the [`Scrub`] is dropped.
