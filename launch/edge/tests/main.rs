@@ -12,6 +12,7 @@ mod ingress;
 mod interop_cyclone;
 mod interop_cyclone010;
 mod interop_fastdds;
+mod late_network;
 mod mqtt;
 mod network;
 mod on_a_bus;

@@ -72,5 +72,5 @@ pub use pause::PauseSwitch;
 pub use rate::RateLimit;
 pub use recorder::{Recorder, StatsHandle};
 #[doc(hidden)]
-pub use rows::store_rows;
+pub use rows::{append_rows, store_rows};
 pub use stats::{CaptureStats, DurableStats, SnapshotStats, TopicStats};

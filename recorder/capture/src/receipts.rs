@@ -126,11 +126,6 @@ impl TopicReceipts {
         }
     }
 
-    /// Whether a receipt waits for the disk.
-    pub fn is_pending(&self) -> bool {
-        self.writers.iter().any(|writer| !writer.unsynced.is_empty())
-    }
-
     /// Appends the receipts to `message` if they have changed, or are to be repeated.
     fn collect(&mut self, is_repeat_due: bool, is_idle: bool, message: &mut Vec<Receipt>) {
         if !self.has_changed && !is_repeat_due {

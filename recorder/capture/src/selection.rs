@@ -46,6 +46,11 @@ impl TopicSelection {
         Self { types, excluded_types, _follower: follower, declined: HashMap::new() }
     }
 
+    /// Makes the announcements with another participant.
+    pub fn move_to(&mut self, participant: &Participant, options: &CaptureOptions) {
+        *self = Self::new(participant, options, self.types.clone(), self.excluded_types.clone());
+    }
+
     /// Whether a topic is to be recorded.
     pub fn includes(&self, options: &CaptureOptions, topic: &TopicInfo) -> bool {
         if names_type(&self.excluded_types, &topic.type_name) {

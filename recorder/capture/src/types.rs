@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::mem::discriminant;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tidewire_bus::{EndpointInfo, Participant, TopicInfo};
 use tidewire_idl::{
@@ -36,11 +36,13 @@ pub(crate) struct TypeResolver {
     known: TypeRegistry,
     /// The lookups by the name of their topic. Even one that has failed is not repeated.
     lookups: HashMap<String, LookupThread>,
+    /// When the last one began. One whose topic has gone is never polled to its end.
+    last_lookup: Option<Instant>,
 }
 
 impl TypeResolver {
     pub fn new(known: TypeRegistry) -> Self {
-        Self { known, lookups: HashMap::new() }
+        Self { known, lookups: HashMap::new(), last_lookup: None }
     }
 
     /// Starts or polls the search for a topic's type, without blocking.
@@ -59,6 +61,17 @@ impl TypeResolver {
                 .inspect_err(|error| tracing::debug!(topic = name, %error, "its type is unknown"))
                 .ok()
         })
+    }
+
+    /// Lets another participant search again for the types that were not found.
+    pub fn forget_lookups(&mut self) {
+        self.lookups.clear();
+    }
+
+    /// Whether the outcome of some search has not been polled yet.
+    pub fn is_looking_up(&self) -> bool {
+        self.last_lookup.is_some_and(|started| started.elapsed() < 2 * LOOKUP_TIMEOUT)
+            && self.lookups.values().any(|lookup| matches!(lookup, LookupThread::Running(_)))
     }
 
     /// The type that one writer announces, unless a known type has that name.
@@ -85,10 +98,11 @@ impl TypeResolver {
         if let Some(known) = self.known.get(&topic.type_name) {
             return TypeLookup::Done(Some(known));
         }
-        self.lookups
-            .entry(topic.name.clone())
-            .or_insert_with(|| LookupThread::spawn(&topic.name, fetch))
-            .poll()
+        let lookup = self.lookups.entry(topic.name.clone()).or_insert_with(|| {
+            self.last_lookup = Some(Instant::now());
+            LookupThread::spawn(&topic.name, fetch)
+        });
+        lookup.poll()
     }
 }
 

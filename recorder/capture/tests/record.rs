@@ -447,3 +447,29 @@ fn a_snapshot_has_the_last_samples_and_the_state_from_before() {
     let expected: Vec<f64> = (1000 - kept..=1000).map(f64::from).collect();
     assert_eq!(stored_celsius(dir.path(), "speed"), expected);
 }
+
+#[test]
+fn a_topic_takes_shared_memory_only_once_a_writer_uses_that() {
+    let dir = tempfile::tempdir().unwrap();
+    let domain = testing::free_domain();
+    let bus = participant(domain, "recorder", DDS_AND_SHM);
+    let recorder = start_recorder(&bus, dir.path(), CaptureOptions::default());
+    let write = |bus: &Participant, celsius| {
+        let writer = bus.writer::<Temperature>("oven", &blocking_qos()).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        write_celsius(&writer, "oven1", celsius);
+        writer
+    };
+    // This participant sees only what is in shared memory.
+    let local = participant(domain, "local", SHM);
+
+    let foreign = participant(domain, "foreign", DDS);
+    let _foreign_writer = write(&foreign, 1);
+    until_stats(&recorder, "the first sample", |stats| received_on(stats, "oven") == 1);
+    assert!(local.topics().iter().all(|topic| topic.name != "oven"));
+
+    let _local_writer = write(&local, 2);
+    until_stats(&recorder, "the second sample", |stats| received_on(stats, "oven") == 2);
+    recorder.stop(Duration::ZERO).unwrap();
+    assert_eq!(stored_celsius(dir.path(), "oven"), [1.0, 2.0]);
+}

@@ -61,7 +61,12 @@ fn describe_recorder(recorder: &SupervisedNode) -> String {
         }
         _ => String::new(),
     };
-    format!("{name} listened in domain {}{interfaces}, and received nothing.", domain_of(recorder))
+    let domain = domain_of(recorder);
+    let listened = format!("{name} listened in domain {domain}{interfaces}, and received nothing.");
+    match recorder.report.details["looked"].as_str() {
+        Some(reach) => format!("{listened} It looked for writers {reach}."),
+        None => listened,
+    }
 }
 
 fn fate(source: &SupervisedNode, has_ended: bool) -> &'static str {

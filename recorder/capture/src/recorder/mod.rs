@@ -59,12 +59,18 @@ pub struct StatsHandle(Arc<RecorderState>);
 impl StatsHandle {
     /// Requests a snapshot, like [`Recorder::snapshot`].
     pub fn snapshot(&self) {
-        self.0.is_snapshot_requested.store(true, Ordering::Release);
+        self.0.request_snapshot();
     }
 
-    /// The counters, at most 100 ms old.
+    /// The counters: at most 100 ms old, or 2 s while no sample is recorded.
     pub fn get(&self) -> CaptureStats {
         self.0.stats.lock().clone()
+    }
+
+    /// Where DDS looks for writers, such as `by multicast on eth0 (10.0.0.2)`.
+    #[doc(hidden)]
+    pub fn reach(&self) -> Option<String> {
+        self.0.reach.lock().clone()
     }
 
     /// How many samples [pauses](crate::PauseSwitch) have skipped, for each topic that has some.
@@ -120,6 +126,7 @@ impl Recorder {
         }
 
         let shared = Arc::new(RecorderState::default());
+        shared.attach(participant);
         let worker =
             RecorderWorker::new(participant, store, options, types, start_options, shared.clone())?;
         Self::spawn(shared, move || worker.run())
@@ -141,7 +148,7 @@ impl Recorder {
         Ok(Self { shared, thread: Some(thread) })
     }
 
-    /// The counters, at most 100 ms old.
+    /// The counters: at most 100 ms old, or 2 s while no sample is recorded.
     pub fn stats(&self) -> CaptureStats {
         self.shared.stats.lock().clone()
     }

@@ -4,11 +4,11 @@
 //! ended.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tidewire_bus::now_ns;
+use tidewire_bus::{Participant, Waker, now_ns};
 
 use crate::stats::CaptureStats;
 
@@ -24,6 +24,10 @@ pub(super) struct RecorderState {
     stop_request: Mutex<Option<StopRequest>>,
     pub has_ended: AtomicBool,
     pub is_snapshot_requested: AtomicBool,
+    /// Ends the thread's sleep, so that it sees a request.
+    waker: Mutex<Option<Waker>>,
+    /// Where the thread looks for writers, in words.
+    pub reach: Mutex<Option<String>>,
 }
 
 impl RecorderState {
@@ -32,6 +36,24 @@ impl RecorderState {
         let remaining_ns = u64::try_from(cutoff_ns.saturating_sub(now_ns())).unwrap_or(0);
         let cutoff = Instant::now() + Duration::from_nanos(remaining_ns);
         *self.stop_request.lock() = Some(StopRequest { cutoff_ns, cutoff });
+        self.wake();
+    }
+
+    pub fn request_snapshot(&self) {
+        self.is_snapshot_requested.store(true, Ordering::Release);
+        self.wake();
+    }
+
+    /// Notes the participant on which the thread sleeps from now on.
+    pub fn attach(&self, participant: &Participant) {
+        *self.waker.lock() = Some(participant.waker());
+        *self.reach.lock() = participant.reach();
+    }
+
+    pub fn wake(&self) {
+        if let Some(waker) = &*self.waker.lock() {
+            waker.wake();
+        }
     }
 
     pub fn stop_request(&self) -> Option<StopRequest> {

@@ -52,6 +52,10 @@ impl SimClock {
         self.ticks.drain(..excess);
     }
 
+    pub fn has_news(&self) -> bool {
+        self.reader.has_pending_samples()
+    }
+
     pub fn has_started(&self) -> bool {
         !self.ticks.is_empty()
     }

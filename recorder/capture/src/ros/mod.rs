@@ -6,7 +6,7 @@
 
 mod clock;
 
-use tidewire_bus::{Participant, Sample, TopicInfo, now_ns};
+use tidewire_bus::{BusError, Participant, Sample, TopicInfo, now_ns};
 use tidewire_idl::TypeHandle;
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_ros::Graph;
@@ -36,6 +36,15 @@ impl RosContext {
         Ok(Self { graph: Graph::default(), descriptions: Descriptions::default(), clock })
     }
 
+    /// Has another participant read the graph, and `/clock` unless that was found already.
+    pub fn move_to(&mut self, participant: &Participant) -> Result<(), BusError> {
+        if self.clock.as_ref().is_some_and(|clock| !clock.has_started()) {
+            self.clock = Some(SimClock::new(participant)?);
+        }
+        self.graph.drop_reader();
+        Ok(())
+    }
+
     /// Asks a topic's node for its type, unless `known_type` is right. Returns how far that request
     /// has come.
     pub fn describe_type(
@@ -45,6 +54,16 @@ impl RosContext {
         participant: &Participant,
     ) -> Described {
         self.descriptions.of(topic, known_type, &self.graph, participant)
+    }
+
+    /// Whether a message has arrived that only a pass of discovery reads.
+    pub fn has_news(&self) -> bool {
+        self.graph.has_news() || self.clock.as_ref().is_some_and(SimClock::has_news)
+    }
+
+    /// Whether a node is being asked for a type.
+    pub fn is_awaiting(&self) -> bool {
+        self.descriptions.is_asking()
     }
 
     /// Whether the name of a sample's node, or the definition of its type, may still come.

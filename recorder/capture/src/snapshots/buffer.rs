@@ -213,6 +213,11 @@ impl SnapshotBuffer {
         self.pending_trigger.get_or_insert(Trigger { topic: None, time_ns: now_ns() });
     }
 
+    /// Whether a snapshot is triggered, open or being written.
+    pub fn is_busy(&self) -> bool {
+        self.pending_trigger.is_some() || self.current.is_some()
+    }
+
     /// From now on, snapshots do not wait for further samples.
     pub fn begin_shutdown(&mut self) {
         self.is_ending = true;

@@ -28,6 +28,10 @@ impl SnapshotLister {
         self.waiting.push_back(WaitingLine { snapshot, after_seq });
     }
 
+    pub fn is_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     /// Writes the lines that are due. After an error the next call tries again.
     pub fn write(&mut self, store: &Store) -> Result<(), StoreError> {
         while let Some(line) = self.waiting.front()

@@ -8,7 +8,6 @@ use tidewire_bus::now_ns;
 use tidewire_idl::Sample;
 
 use super::TopicRecorder;
-use crate::receipts::TopicReceipts;
 
 /// A journal sequence number that always counts as synced, for what need not wait for this disk.
 pub(crate) const NO_SYNC_NEEDED: u64 = 0;
@@ -81,24 +80,19 @@ impl TopicRecorder {
         }
     }
 
-    /// Whether the next sync must be noticed promptly, because it is timed or a receipt waits for
-    /// it.
-    pub(crate) fn awaits_sync(&self) -> bool {
-        let is_timed = self.disk_latency.is_some() && !self.unsynced.is_empty();
-        is_timed || self.receipts.as_ref().is_some_and(TopicReceipts::is_pending)
-    }
-
     /// Brings the statistics up to date that are not counted sample by sample.
     pub(crate) fn update_stats(&mut self, synced_seq: u64) {
         self.acknowledge(synced_seq, now_ns());
 
         let filtered_in_readers: u64 =
-            self.readers.iter().map(|class| class.reader.filtered()).sum();
+            self.recorded_readers().iter().map(|class| class.reader.filtered()).sum();
         let throttled = self.throttle.as_ref().map_or(0, |throttle| throttle.dropped);
         self.stats.filtered = filtered_in_readers + self.filtered_in_recorder + throttled;
 
-        let lost_on_bus: u64 = self.readers.iter().map(|class| class.reader.lost()).sum();
-        self.stats.lost = lost_on_bus + self.lost_in_cluster + self.abandoned;
+        let lost_on_bus: u64 =
+            self.recorded_readers().iter().map(|class| class.reader.lost()).sum();
+        self.stats.lost =
+            lost_on_bus + self.lost_by_former_readers + self.lost_in_cluster + self.abandoned;
 
         self.stats.latency = self.latency.summary();
     }

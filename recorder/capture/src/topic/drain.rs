@@ -15,11 +15,14 @@
 
 use std::collections::VecDeque;
 
+use tidewire_bus::now_ns;
 use tidewire_idl::{InstanceState, Sample};
 use tidewire_qos::names::ros_topic;
 use tidewire_store::TopicId;
 
 use super::filter::ContentFilter;
+use super::handover::Handover;
+use super::readers::ClassReader;
 use super::{Appended, TopicRecorder};
 use crate::durable::{DurabilityThread, TopicFeed};
 use crate::error::CaptureError;
@@ -120,10 +123,41 @@ impl TopicRecorder {
     /// Moves samples from the readers to the waiting queue. Returns how many were received by
     /// `cutoff_ns`.
     fn take_from_readers(&mut self, cutoff_ns: i64) -> usize {
+        let readers = std::mem::take(&mut self.readers);
+        let mut taken = 0;
+        if let Some(mut handover) = self.handover.take() {
+            taken += self.poll(&handover.former_readers, cutoff_ns, Self::admit_former);
+            taken += self.poll(&readers, cutoff_ns, |_, sample, _| handover.hold(sample));
+            handover.forget(&self.delivered);
+
+            let is_over = handover.is_over() || cutoff_ns != NO_CUTOFF;
+            self.handover = Some(handover);
+            if is_over {
+                self.end_handover(cutoff_ns);
+            }
+        } else {
+            taken += self.poll(&readers, cutoff_ns, Self::admit);
+        }
+        self.readers = readers;
+
+        if self.skipped.has_latched() && !self.pause.is_paused() {
+            self.enqueue_latched();
+        }
+        taken
+    }
+
+    /// Takes a batch from each reader, and passes on the samples that are recorded from it. Returns
+    /// how many were received by `cutoff_ns`.
+    #[inline]
+    fn poll(
+        &mut self,
+        readers: &[ClassReader],
+        cutoff_ns: i64,
+        mut pass_on: impl FnMut(&mut Self, Sample, &Pauses),
+    ) -> usize {
         let mut taken = 0;
         let mut batch = std::mem::take(&mut self.spare_batch);
-        for reader_index in 0..self.readers.len() {
-            let reader = &self.readers[reader_index].reader;
+        for (index, ClassReader { reader, .. }) in readers.iter().enumerate() {
             reader.take_batch(&mut batch, MAX_SAMPLES_PER_POLL, MAX_BYTES_PER_POLL);
             if batch.is_empty() {
                 continue;
@@ -134,17 +168,41 @@ impl TopicRecorder {
             let pauses = self.pauses();
             for sample in batch.drain(..).filter(|sample| sample.info.reception_time <= cutoff_ns) {
                 taken += 1;
-                if self.is_reader_for(reader_index, &sample.info.writer) {
-                    self.admit(sample, &pauses);
+                if self.is_reader_for(readers, index, &sample.info.writer) {
+                    pass_on(self, sample, &pauses);
                 }
             }
         }
-
-        if self.skipped.has_latched() && !self.pause.is_paused() {
-            self.enqueue_latched();
-        }
         self.spare_batch = batch;
         taken
+    }
+
+    fn admit_former(&mut self, sample: Sample, pauses: &Pauses) {
+        self.delivered.note(&sample);
+        self.admit(sample, pauses);
+    }
+
+    /// Drops the former readers, if there are any, and admits what only the new ones have delivered.
+    pub(super) fn end_handover(&mut self, cutoff_ns: i64) {
+        let Some(Handover { former_readers, held, .. }) = self.handover.take() else { return };
+        // The former readers may have a backlog from before the new ones existed.
+        let end_ns = cutoff_ns.min(now_ns());
+        while self.poll(&former_readers, end_ns, Self::admit_former) > 0 {}
+        for ClassReader { reader, .. } in &former_readers {
+            self.lost_by_former_readers += reader.lost();
+            self.filtered_in_recorder += reader.filtered();
+        }
+
+        self.delivered_by_former_readers.include(std::mem::take(&mut self.delivered));
+        let pauses = self.pauses();
+        for sample in held {
+            // The former readers have delivered a dispose without a number, if they had its writer.
+            let is_repeated = sample.info.sequence == 0
+                && self.delivered_by_former_readers.has_writer(&sample.info.writer);
+            if !is_repeated {
+                self.admit(sample, &pauses);
+            }
+        }
     }
 
     /// The pauses that apply to this topic. Writers of rows and of TRANSIENT topics rely on the
@@ -154,9 +212,16 @@ impl TopicRecorder {
         if is_relied_on { Pauses::default() } else { self.pause.pauses() }
     }
 
-    /// Enqueues a sample, unless its writer has the wrong type or it came during a pause.
+    /// Enqueues a sample, unless it is a repeat, its writer has the wrong type, or it came during a
+    /// pause.
     #[inline]
     fn admit(&mut self, sample: Sample, pauses: &Pauses) {
+        if self.delivered_by_former_readers.covers(&sample) {
+            return;
+        }
+        if self.is_durable {
+            self.delivered.note(&sample);
+        }
         if self.mismatched_writers.contains(&sample.info.writer) {
             self.count_rejected_on_arrival();
             return;

@@ -4,6 +4,7 @@
 //!
 //! - `registration` keeps the topic's type and its writers' QoS up to date in the store;
 //! - `readers` creates the readers that the topic's writers need;
+//! - `handover` replaces them when the recorder moves to another participant;
 //! - `drain` moves samples from those readers into the recording;
 //! - `filter` applies the user's content filter;
 //! - `counters` tracks which samples have reached the store, and the disk.
@@ -14,6 +15,7 @@
 mod counters;
 mod drain;
 mod filter;
+mod handover;
 mod readers;
 mod registration;
 
@@ -42,6 +44,7 @@ use counters::UnsyncedBatch;
 pub(crate) use counters::{Appended, NO_SYNC_NEEDED};
 pub(crate) use drain::{AppendedPrefix, NO_CUTOFF};
 use filter::ContentFilter;
+use handover::{Delivered, Handover};
 use readers::ClassReader;
 
 /// Takes a topic's samples from the bus and hands them to the store.
@@ -76,6 +79,12 @@ pub(crate) struct TopicRecorder {
     key_reader: Option<KeyReader>,
 
     readers: Vec<ClassReader>,
+    handover: Option<Handover>,
+    /// This is kept up only where new readers could repeat a sample: in a handover, and for writers
+    /// that have a history.
+    delivered: Delivered,
+    delivered_by_former_readers: Delivered,
+    lost_by_former_readers: u64,
     /// Every writer that has had a reader so far, with the QoS class of that reader.
     writer_classes: HashMap<Guid, QosClass>,
     /// Writers whose type has the name of the topic's, and other members. Their samples are
@@ -170,6 +179,10 @@ impl TopicRecorder {
             filtered_in_recorder: 0,
             key_reader,
             readers: Vec::new(),
+            handover: None,
+            delivered: Delivered::default(),
+            delivered_by_former_readers: Delivered::default(),
+            lost_by_former_readers: 0,
             writer_classes: HashMap::new(),
             mismatched_writers: HashSet::new(),
             proxy_writers: HashSet::new(),
@@ -192,6 +205,11 @@ impl TopicRecorder {
     /// Fails if the filter does not compile for the current type.
     pub(crate) fn check_filter(&self) -> Result<(), CaptureError> {
         self.filter.check(&self.bus_topic, self.ty.as_ref())
+    }
+
+    /// Whether samples wait for their type or node, or for the end of a pause or a handover.
+    pub(crate) fn holds_samples(&self) -> bool {
+        !self.waiting.is_empty() || self.skipped.has_latched() || self.handover.is_some()
     }
 
     fn has_rows(&self) -> bool {

@@ -11,8 +11,9 @@ use tidewire_bus::{BusError, EndpointInfo, Participant, RawReader, Spared};
 use tidewire_idl::Guid;
 use tidewire_qos::{Durability, Profile, Qos};
 
-use super::TopicRecorder;
 use super::filter::ContentFilter;
+use super::handover::Handover;
+use super::{NO_CUTOFF, TopicRecorder};
 use crate::durable::DurableTopic;
 use crate::error::CaptureError;
 
@@ -43,9 +44,9 @@ impl TopicRecorder {
             let class = QosClass::of(profile_qos.as_ref().unwrap_or(&writer.qos));
             if !self.readers.iter().any(|reader| reader.class == class) {
                 let qos = profile_qos.clone().unwrap_or_else(|| class.request());
-                let reader = self.create_reader(participant, &qos).map_err(|source| {
-                    CaptureError::Reader { topic: self.bus_topic.name.clone(), source }
-                })?;
+                let reader = self
+                    .create_reader(&participant.for_readers_of(writers), &qos)
+                    .map_err(|source| self.reader_error(source))?;
                 self.readers.push(ClassReader { class: class.clone(), reader });
             }
 
@@ -53,8 +54,15 @@ impl TopicRecorder {
             if is_new && is_proxy(&writer.guid, participant) {
                 self.proxy_writers.insert(writer.guid);
             }
+            for ClassReader { reader, .. } in &self.readers {
+                reader.prepare_for(writer).map_err(|source| self.reader_error(source))?;
+            }
         }
         Ok(())
+    }
+
+    fn reader_error(&self, source: BusError) -> CaptureError {
+        CaptureError::Reader { topic: self.bus_topic.name.clone(), source }
     }
 
     /// Notes whether a writer keeps samples for late joiners, or expects a durability service to.
@@ -91,28 +99,44 @@ impl TopicRecorder {
         Ok(reader)
     }
 
-    /// Whether a writer's samples are recorded from this reader.
+    /// Whether a writer's samples are recorded from this one of `readers`.
     ///
     /// A reader that requests less also matches the writers of stronger classes. To record each
     /// sample once, only the reader of the writer's own class counts.
-    pub(super) fn is_reader_for(&self, reader_index: usize, writer: &Guid) -> bool {
-        if self.readers.len() == 1 {
+    pub(super) fn is_reader_for(
+        &self,
+        readers: &[ClassReader],
+        index: usize,
+        writer: &Guid,
+    ) -> bool {
+        if readers.len() == 1 {
             return true;
         }
         match self.writer_classes.get(writer) {
-            Some(class) => self.readers[reader_index].class == *class,
+            Some(class) => readers[index].class == *class,
             // The writer is not discovered yet, so any reader that it matches may have the sample.
             // The weakest one is certain to have it.
-            None => reader_index == self.weakest_reader().unwrap_or(0),
+            None => index == weakest_reader(readers).unwrap_or(0),
         }
     }
 
-    /// The index of the first reader that the writers of all classes match.
-    fn weakest_reader(&self) -> Option<usize> {
-        self.readers.iter().position(|candidate| {
-            self.readers.iter().all(|other| other.class.serves(&candidate.class))
-        })
+    /// Lets the next [`Self::create_readers`] make new readers, which take over from the present ones.
+    pub(crate) fn begin_handover(&mut self) {
+        self.end_handover(NO_CUTOFF);
+        self.handover = Some(Handover::new(std::mem::take(&mut self.readers)));
     }
+
+    /// The readers whose losses count.
+    pub(super) fn recorded_readers(&self) -> &[ClassReader] {
+        self.handover.as_ref().map_or(&self.readers, |handover| &handover.former_readers)
+    }
+}
+
+/// The index of the first reader that the writers of all classes match.
+fn weakest_reader(readers: &[ClassReader]) -> Option<usize> {
+    readers
+        .iter()
+        .position(|candidate| readers.iter().all(|other| other.class.serves(&candidate.class)))
 }
 
 /// Whether a writer stands for another one, and announces the collection point of that original.

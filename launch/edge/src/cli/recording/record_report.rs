@@ -12,6 +12,9 @@ use super::snapshot::{self, SnapshotNotices};
 use crate::base::{Progress, Report, output};
 use crate::kinds::record::Params;
 
+/// A recorder that has found no writer for this long says where it looks.
+const PATIENCE: Duration = Duration::from_secs(10);
+
 /// Compares each report with the ones before, and tells the user what has changed.
 pub struct RecorderMonitor<'a> {
     params: &'a Params,
@@ -23,6 +26,7 @@ pub struct RecorderMonitor<'a> {
     last_note: String,
     snapshots: SnapshotNotices,
     was_paused: bool,
+    has_told_where_it_looks: bool,
 }
 
 impl<'a> RecorderMonitor<'a> {
@@ -37,6 +41,7 @@ impl<'a> RecorderMonitor<'a> {
             last_note: String::new(),
             snapshots: SnapshotNotices::default(),
             was_paused: false,
+            has_told_where_it_looks: false,
         }
     }
 
@@ -53,6 +58,13 @@ impl<'a> RecorderMonitor<'a> {
         }
         if let Some(text) = self.snapshots.next(&report.details, &self.params.dir) {
             self.notify(&text);
+        }
+        if elapsed >= PATIENCE
+            && !self.has_told_where_it_looks
+            && let Some(hint) = where_it_looked(report)
+        {
+            self.has_told_where_it_looks = true;
+            self.notify(&hint);
         }
         if is_paused != self.was_paused {
             self.was_paused = is_paused;
@@ -110,6 +122,9 @@ pub fn print_summary(params: &Params, domain: u16, report: &Report) {
             "topic of such a type"
         };
         output::say(&format!("no {awaited} appeared in domain {domain}: nothing recorded"));
+        if let Some(hint) = where_it_looked(report) {
+            output::note(&hint);
+        }
         return;
     }
 
@@ -119,6 +134,15 @@ pub fn print_summary(params: &Params, domain: u16, report: &Report) {
     if let Some(buffered) = snapshot::buffered(&report.details) {
         output::say(&format!("not written: {buffered}"));
     }
+}
+
+/// Says where a recorder that has no topic has looked for writers.
+fn where_it_looked(report: &Report) -> Option<String> {
+    let reach = report.details["looked"].as_str()?;
+    Some(format!(
+        "note: no writer of the topics was found {reach}; for another domain or network, give \
+         --domain, --interface or --peer"
+    ))
 }
 
 /// The last three columns appear only where they apply.

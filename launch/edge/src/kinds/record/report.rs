@@ -54,6 +54,14 @@ impl RecorderReporter {
         if let Some(prefix) = &self.guid_prefix {
             details["prefix"] = prefix.as_str().into();
         }
+        if let Some(why) = &stats.refusing {
+            details["refusing"] = why.as_str().into();
+        }
+        if stats.topics.is_empty()
+            && let Some(reach) = self.recorder.reach()
+        {
+            details["looked"] = reach.into();
+        }
         let skipped = self.recorder.skipped();
         if !skipped.is_empty() {
             details["skipped"] = json!(skipped);

@@ -102,6 +102,11 @@ impl RecorderWorker {
         }
     }
 
+    /// Whether an answer is under way that the next pass has to collect.
+    pub(super) fn awaits_discovery(&self) -> bool {
+        self.types.is_looking_up() || self.ros.is_awaiting()
+    }
+
     fn discover_ros_nodes(&mut self, bus_topics: &[TopicInfo]) {
         let records_ros =
             bus_topics.iter().any(|info| ros_topic(&info.name).is_some() && self.is_selected(info));

@@ -8,6 +8,7 @@
 //! A *problem* is something that the recorder cannot do, but that does not end the recording.
 
 mod discovery;
+mod network;
 mod persist;
 mod snapshots;
 mod writing;
@@ -17,7 +18,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tidewire_bus::{Participant, now_ns};
+use tidewire_bus::{DiscoveryTimer, Participant, now_ns};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Profile;
 use tidewire_store::Store;
@@ -38,12 +39,12 @@ use crate::topic::TopicRecorder;
 use crate::types::TypeResolver;
 use crate::upload::importer::UploadImporter;
 
-/// How often discovery is checked even without a change: a topic's type may have been resolved
-/// meanwhile.
-const DISCOVERY_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The public handles promise counters that are no older than this.
+/// The public handles promise counters that are no older than this, while samples arrive.
 const STATS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The longest sleep on a silent bus. A few counters change without a wake-up, such as that of
+/// filtered samples, and a reader gives up on a durability service without one.
+const IDLE_SLEEP: Duration = Duration::from_secs(2);
 
 /// The disk usage is measured less often than that, since measuring walks the recording's files.
 const DISK_USAGE_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,7 +52,7 @@ const DISK_USAGE_INTERVAL: Duration = Duration::from_secs(1);
 /// When stopping, this much silence on all topics means that everything has arrived.
 const QUIET_PERIOD: Duration = Duration::from_millis(150);
 
-/// How often pending acknowledgements of the cluster or the disk are polled.
+/// How often pending acknowledgements of the cluster are polled.
 const ACK_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A poll that takes this many samples has found a fast writer that packs them into datagrams, and
@@ -89,6 +90,8 @@ pub(super) struct RecorderWorker {
     importer: UploadImporter,
     /// The problems and warnings that were already logged.
     reported: HashSet<String>,
+    /// How far the journal was synced in the last turn.
+    synced_seq: u64,
     bytes_on_disk: u64,
     disk_measured_at: Option<Instant>,
 }
@@ -150,6 +153,7 @@ impl RecorderWorker {
             receipts: None,
             snapshot_buffer,
             snapshot_lister: SnapshotLister::default(),
+            synced_seq: 0,
             bytes_on_disk: 0,
             disk_measured_at: None,
         })
@@ -177,21 +181,32 @@ impl RecorderWorker {
 
     /// The main loop.
     fn record(&mut self) -> Result<(), CaptureError> {
+        let shared = self.shared.clone();
+        let wake_on_sync: Arc<dyn Fn() + Send + Sync> = Arc::new(move || shared.wake());
+        self.store.listen_for_syncs(&wake_on_sync);
+
         let start = Instant::now();
-        let mut discovery_due = start;
+        let mut discovery = DiscoveryTimer::default();
         let mut stats_due = start;
         let mut last_progress = start;
-        let mut seen_changes = None;
+        let mut are_stats_current = false;
         loop {
             // Both counters are read before the work. So whatever arrives or is discovered during
             // this turn prevents the sleep, and is handled in the next turn.
             let epoch = self.participant.epoch();
-            let now = Instant::now();
-            let changes = Some(self.participant.changes());
-            if now >= discovery_due || changes != seen_changes {
-                seen_changes = changes;
+            if self.follow_network() {
+                discovery = DiscoveryTimer::default();
+                continue;
+            }
+            if self.ros.has_news() {
+                discovery.hurry();
+            }
+            if discovery.poll(&self.participant) {
                 self.discover();
-                discovery_due = now + DISCOVERY_INTERVAL;
+                are_stats_current = false;
+            }
+            if self.awaits_discovery() {
+                discovery.hurry();
             }
 
             // The request is read before the samples. If it is set, this drain holds none of them
@@ -206,10 +221,12 @@ impl RecorderWorker {
             let has_replicated = self.replicate();
             let has_written_snapshot = self.advance_snapshot()?;
             let has_progressed = taken > 0 || has_replicated || has_written_snapshot;
-            self.acknowledge_synced();
+            let has_acknowledged = self.acknowledge_synced();
+            are_stats_current &= !has_progressed && !has_acknowledged;
 
             let now = Instant::now();
             if now >= stats_due {
+                are_stats_current = true;
                 self.report_import_error();
                 self.publish_stats(self.store.acknowledged());
                 stats_due = now + STATS_INTERVAL;
@@ -230,34 +247,48 @@ impl RecorderWorker {
             }
 
             if !has_progressed {
-                let until_due = discovery_due.min(stats_due).saturating_duration_since(now);
-                let timeout = until_due.min(self.longest_sleep(is_replicated));
+                let mut timeout = discovery.time_left().min(self.longest_sleep(is_replicated));
+                if !are_stats_current {
+                    timeout = timeout.min(stats_due.saturating_duration_since(now));
+                }
                 self.participant.wait_since(epoch, timeout);
             }
         }
     }
 
-    /// How long an idle turn may sleep. Only the bus wakes the thread, so it has to poll for a
-    /// stop, for rows that become due, and for acknowledgements.
+    /// Whether work is under way that ends with the time, or with no wake-up.
+    fn has_timers(&self) -> bool {
+        self.shared.stop_request().is_some()
+            || self.cluster_feed.is_some()
+            || self.durability.is_some()
+            || self.receipts.is_some()
+            || self.snapshot_buffer.as_ref().is_some_and(SnapshotBuffer::is_busy)
+            || self.snapshot_lister.is_waiting()
+            || self.topics.iter().any(TopicRecorder::holds_samples)
+    }
+
+    /// How long an idle turn may sleep. The bus, the store and the public handles wake the thread.
     fn longest_sleep(&self, is_replicated: bool) -> Duration {
-        let mut sleep = QUIET_PERIOD / 4;
+        let mut sleep = if self.has_timers() { QUIET_PERIOD / 4 } else { IDLE_SLEEP };
         if let Some(until_rows_due) = self.row_buffer.time_left() {
             sleep = sleep.min(until_rows_due);
         }
-        if !is_replicated || self.topics.iter().any(TopicRecorder::awaits_sync) {
+        if !is_replicated {
             sleep = sleep.min(ACK_POLL_INTERVAL);
         }
         sleep
     }
 
-    /// Tells the topics, and the writers of rows, how far the journal is synced.
-    fn acknowledge_synced(&mut self) {
+    /// Tells the topics, and the writers of rows, how far the journal is synced. Returns whether
+    /// that is further than before.
+    fn acknowledge_synced(&mut self) -> bool {
         let synced_seq = self.store.acknowledged();
         let now = now_ns();
         for topic in &mut self.topics {
             topic.acknowledge(synced_seq, now);
         }
         self.send_receipts();
+        std::mem::replace(&mut self.synced_seq, synced_seq) != synced_seq
     }
 
     fn send_receipts(&mut self) {

@@ -1,0 +1,149 @@
+//! Programs that start at boot, before the cable to another host is plugged in.
+
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tidewire_bus::testing::free_domain;
+use tidewire_bus::{Backend, Participant, Transports, Writer};
+use tidewire_qos::{Durability, Qos};
+use tidewire_tests::{Child, CommandOutput, Namespace, StopOnDrop, TIMEOUT, recorded, until};
+use tidewire_types::event::Anomaly;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_tidewire-edge");
+
+const DDS_ALONE: Transports = Transports { dds: true, shm: false };
+
+/// A command on a host, whose standard error comes with its output.
+fn command(host: &Namespace, line: &str) -> Command {
+    let mut command = host.command("sh");
+    command.args(["-c", &format!("exec {PROGRAM} {line} 2>&1")]);
+    command
+}
+
+fn start(host: &Namespace, line: &str) -> Child {
+    let child = Child::spawn(&mut command(host, line));
+    child.line_where(TIMEOUT, |line| line.contains("started"));
+    child
+}
+
+fn join(host: &Namespace, domain: u16, transports: Transports) -> Participant {
+    let builder = Participant::builder().domain(domain).dds(Backend::Cyclone);
+    host.enter(|| builder.transports(transports).build().unwrap())
+}
+
+fn write(writer: &Writer<Anomaly>, number: usize) {
+    writer.write(&Anomaly { score: number as f64, ..Anomaly::default() }).unwrap();
+}
+
+/// Writes samples with the scores 0, 1, 2 and so on until `stop` is set. Returns their number.
+fn count_up(writer: &Writer<Anomaly>, stop: &AtomicBool) -> usize {
+    let mut written = 0;
+    while !stop.load(Ordering::Relaxed) {
+        write(writer, written);
+        written += 1;
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    assert!(writer.wait_for_acknowledgments(TIMEOUT));
+    written
+}
+
+fn scores(dir: &Path, topic: &str) -> Vec<usize> {
+    let rows = recorded::rows(dir, topic);
+    rows.iter().map(|row| row["score"].as_f64().unwrap() as usize).collect()
+}
+
+#[test]
+fn a_recorder_finds_a_later_network_and_misses_nothing_on_the_old_one() {
+    let Some(robot) = Namespace::new() else { return };
+    let domain = free_domain();
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let mut recorder = start(&robot, &format!("record --domain {domain} -d {}", dir.display()));
+
+    let shared = join(&robot, domain, Transports::default());
+    let foreign = join(&robot, domain, DDS_ALONE);
+    let latching = Qos { durability: Durability::TransientLocal, ..Qos::reliable() };
+    let latched = foreign.writer::<Anomaly>("latched", &latching).unwrap();
+    write(&latched, 0);
+    let writers = [("shared", &shared), ("foreign", &foreign)].map(|(topic, bus)| {
+        let writer = bus.writer::<Anomaly>(topic, &Qos::reliable()).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        writer
+    });
+    until("the latched sample is recorded", || recorded::count(dir, "latched") == 1);
+    let first_reader = writers[0].matched_subscriptions()[0];
+
+    let stop = AtomicBool::new(false);
+    let written = std::thread::scope(|scope| {
+        let stopper = StopOnDrop(&stop);
+        let counters = writers.each_ref().map(|writer| scope.spawn(|| count_up(writer, &stop)));
+
+        let lidar = robot.neighbour("10.9.1");
+        let far_bus = join(&lidar, domain, DDS_ALONE);
+        let far = far_bus.writer::<Anomaly>("far", &latching).unwrap();
+        write(&far, 0);
+        until("the other host is recorded", || recorded::count(dir, "far") == 1);
+
+        // The former readers go once the new ones have had time to match.
+        until("the handover has ended", || {
+            let mut readers = writers.iter().flat_map(Writer::matched_subscriptions);
+            readers.all(|reader| reader.prefix() != first_reader.prefix())
+        });
+        let before = recorded::count(dir, "foreign");
+        until("the new readers are recorded", || recorded::count(dir, "foreign") > before + 50);
+        drop(stopper);
+        counters.map(|counter| counter.join().unwrap())
+    });
+    recorder.stop(libc::SIGINT);
+
+    for (topic, written) in ["shared", "foreign"].into_iter().zip(written) {
+        assert_eq!(scores(dir, topic), Vec::from_iter(0..written), "{topic}");
+    }
+    assert_eq!([scores(dir, "latched"), scores(dir, "far")], [[0], [0]]);
+}
+
+#[test]
+fn a_bridge_finds_a_later_network_and_other_programs_warn_of_it() {
+    let Some(robot) = Namespace::new() else { return };
+    let [domain, office_domain] = [free_domain(), free_domain()];
+    let endpoint = "tcp/127.0.0.1:7447";
+    let office = format!("bridge --site office --domain {office_domain} --listen {endpoint}");
+    let office = start(&robot, &office);
+    let _bridge =
+        start(&robot, &format!("bridge --site robot --domain {domain} --connect {endpoint}"));
+    let office_bus = join(&robot, office_domain, Transports::default());
+    let reader = office_bus.reader::<Anomaly>("far", &Qos::reliable()).unwrap();
+    let echo = Child::spawn(&mut command(&robot, &format!("topic echo near --domain {domain}")));
+    let near_bus = join(&robot, domain, Transports::default());
+    let near = near_bus.writer::<Anomaly>("near", &Qos::reliable()).unwrap();
+    near.wait_for_readers(2, TIMEOUT).unwrap();
+
+    let lidar = robot.neighbour("10.9.1");
+    let far_bus = join(&lidar, domain, DDS_ALONE);
+    let far = far_bus.writer::<Anomaly>("far", &Qos::reliable()).unwrap();
+    until("a sample of the other host crosses", || {
+        write(&far, 0);
+        reader.take().unwrap().is_some()
+    });
+
+    let warning = echo.line_where(TIMEOUT, |line| line.contains("start it again"));
+    assert!(warning.contains("(10.9.1.1)"), "{warning}");
+    // The new network has nobody of the office's domain, so that bridge was not disturbed.
+    assert!(!office.lines_so_far().iter().any(|line| line.contains("starts over")));
+}
+
+#[test]
+fn a_recorder_without_writers_says_where_it_has_looked() {
+    let Some(robot) = Namespace::new() else { return };
+    let _lidar = robot.neighbour("10.9.1");
+    let dir = tempfile::tempdir().unwrap();
+    let line = format!("record --for 0.1s --domain {} -d {}", free_domain(), dir.path().display());
+
+    let output = CommandOutput::of(&mut command(&robot, &line)).succeeds();
+
+    for part in ["by multicast on lo (127.0.0.1)", "(10.9.1.1)", "--interface"] {
+        assert!(output.out.contains(part), "{output}");
+    }
+}

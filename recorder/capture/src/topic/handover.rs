@@ -1,0 +1,77 @@
+//! Moves a topic to the readers of a new participant, and neither loses nor repeats a sample.
+//!
+//! For some seconds both participants read. The former readers are recorded, and the samples of the
+//! new ones are held. At the end, those are recorded that the former readers have not delivered,
+//! which their sequence numbers show.
+
+use std::collections::{HashMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use tidewire_idl::{Guid, Sample};
+
+use super::readers::ClassReader;
+
+/// How long the new readers have to match their writers. Fast DDS may take three seconds.
+const OVERLAP: Duration = Duration::from_secs(5);
+
+/// With this much held, the new readers evidently work, and the overlap ends early.
+const MAX_HELD_BYTES: usize = 16 << 20;
+
+/// The highest sequence number that the readers have delivered of each writer.
+#[derive(Default)]
+pub(super) struct Delivered(HashMap<Guid, u64>);
+
+impl Delivered {
+    pub fn note(&mut self, sample: &Sample) {
+        let highest = self.0.entry(sample.info.writer).or_default();
+        *highest = sample.info.sequence.max(*highest);
+    }
+
+    /// A dispose that came with a value has no number, and never counts as delivered.
+    #[inline]
+    pub fn covers(&self, sample: &Sample) -> bool {
+        !self.0.is_empty()
+            && sample.info.sequence != 0
+            && self.0.get(&sample.info.writer).is_some_and(|last| sample.info.sequence <= *last)
+    }
+
+    pub fn has_writer(&self, writer: &Guid) -> bool {
+        self.0.contains_key(writer)
+    }
+
+    pub fn include(&mut self, other: Self) {
+        for (writer, sequence) in other.0 {
+            let highest = self.0.entry(writer).or_default();
+            *highest = sequence.max(*highest);
+        }
+    }
+}
+
+pub(super) struct Handover {
+    pub former_readers: Vec<ClassReader>,
+    began: Instant,
+    /// The samples of the new readers, without most of those that the former ones have delivered.
+    pub held: VecDeque<Sample>,
+    held_bytes: usize,
+}
+
+impl Handover {
+    pub fn new(former_readers: Vec<ClassReader>) -> Self {
+        Self { former_readers, began: Instant::now(), held: VecDeque::new(), held_bytes: 0 }
+    }
+
+    pub fn hold(&mut self, sample: Sample) {
+        self.held_bytes += size_of::<Sample>() + sample.payload.len();
+        self.held.push_back(sample);
+    }
+
+    pub fn forget(&mut self, delivered: &Delivered) {
+        while let Some(sample) = self.held.pop_front_if(|oldest| delivered.covers(oldest)) {
+            self.held_bytes -= size_of::<Sample>() + sample.payload.len();
+        }
+    }
+
+    pub fn is_over(&self) -> bool {
+        self.began.elapsed() >= OVERLAP || self.held_bytes > MAX_HELD_BYTES
+    }
+}
