@@ -8,7 +8,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
+use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
 
 use crate::log::feed::Feed;
@@ -23,7 +25,7 @@ pub struct BridgeContext {
     pub store: LogStore,
     pub points: PointNames,
     pub consumers: LocalConsumers,
-    pub syncs: SyncRounds,
+    syncs: SyncRounds,
     /// The state of each link, by the name of the other site.
     pub links: Mutex<BTreeMap<String, Arc<Mutex<LinkState>>>>,
     /// How far each feed of another site is consumed, by the feed's key.
@@ -33,6 +35,9 @@ pub struct BridgeContext {
     /// Samples of plain zenoh programs that were not valid.
     pub refused: AtomicU64,
     has_ended: AtomicBool,
+    /// Nothing is ever sent. The channel closes with the end, which threads can select.
+    pub ended: Receiver<()>,
+    end_sender: Mutex<Option<Sender<()>>>,
 }
 
 /// What reads the logs at this site beside the bus.
@@ -49,6 +54,8 @@ pub struct LinkState {
     pub is_joined: bool,
     /// Whether the bandwidth limit holds samples back, and not the link.
     pub is_at_limit: bool,
+    /// Whether a message should have been acknowledged by now.
+    pub is_unanswered: bool,
     /// Why the last session failed, until samples arrive again.
     pub error: Option<String>,
     /// Which start of the site's bridge this is.
@@ -68,16 +75,9 @@ pub struct LinkState {
 /// Counts the rounds in which all logs are synced. A receiver notes the round that will cover a
 /// message, and acknowledges the message as being on disk once that round is done.
 #[derive(Default)]
-pub struct SyncRounds {
+struct SyncRounds {
     begun: AtomicU64,
     done: AtomicU64,
-}
-
-impl SyncRounds {
-    /// The first round that covers everything appended so far.
-    pub fn next(&self) -> u64 {
-        self.begun.load(Ordering::SeqCst) + 1
-    }
 }
 
 impl BridgeContext {
@@ -93,7 +93,10 @@ impl BridgeContext {
             );
         }
         let store = LogStore::open(bridge, options, routes.clone())?;
+        let (end_sender, ended) = crossbeam_channel::bounded(0);
         Ok(Self {
+            ended,
+            end_sender: Mutex::new(Some(end_sender)),
             points: PointNames::open(&bridge.site, options)?,
             routes,
             store,
@@ -111,9 +114,15 @@ impl BridgeContext {
         self.has_ended.load(Ordering::Acquire)
     }
 
+    /// Sleeps for `pause`, or until the bridge ends.
+    pub fn sleep(&self, pause: Duration) {
+        let _ = self.ended.recv_timeout(pause);
+    }
+
     /// Tells all threads to finish.
     pub fn end(&self) {
         self.has_ended.store(true, Ordering::Release);
+        *self.end_sender.lock() = None;
         self.store.events.raise();
         for feed in self.store.feeds() {
             feed.events.raise();
@@ -124,9 +133,19 @@ impl BridgeContext {
     pub fn sync(&self) -> Result<(), Error> {
         self.store.check_folder()?;
         let round = self.syncs.begun.fetch_add(1, Ordering::SeqCst) + 1;
-        self.store.feeds().iter().try_for_each(|feed| feed.log.sync())?;
+        self.store.sync()?;
         self.syncs.done.store(round, Ordering::SeqCst);
         Ok(())
+    }
+
+    /// Schedules the first round of syncs that covers everything appended so far, and returns its
+    /// number.
+    pub fn request_sync(&self) -> u64 {
+        let round = self.syncs.begun.load(Ordering::SeqCst) + 1;
+        if !self.store.is_in_memory() {
+            self.store.sync_timer.note_write(0);
+        }
+        round
     }
 
     /// Whether what was appended before a round of [`SyncRounds`] is as safe as this log can make

@@ -158,6 +158,8 @@ impl BridgeOptions {
         // With zenoh's default of two batches, the sender and zenoh's thread wake each other
         // several times for one message.
         set("transport/link/tx/queue/size/data", "8".into())?;
+        // These keep-alives are most of what an idle link costs. Zenoh's default is 4 in a lease.
+        set("transport/link/tx/keep_alive", "3".into())?;
         Ok(config)
     }
 }

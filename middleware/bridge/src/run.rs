@@ -9,22 +9,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use tidewire_bus::{DiscoveryTimer, Waker};
 use tidewire_idl::TypeRegistry;
 
+use crate::bus::Bus;
 use crate::bus::intake::Intake;
 use crate::bus::outlets::Outlets;
-use crate::bus::{Bus, DiscoveryTimer};
 use crate::context::{BridgeContext, LocalConsumers};
 use crate::link::connect::Connecting;
 use crate::link::transport::Transport;
+use crate::signal::Signal;
 use crate::status::collect::StatusCollector;
+use crate::status::file::StatusFile;
 use crate::{
     BridgeOptions, Error, Inbox, Mode, Options, Outbox, Past, Recording, Status, record, trim,
     upload,
 };
 
-/// How often the logs are synced, and how often they are trimmed and the status is written.
-const SYNC_INTERVAL: Duration = Duration::from_millis(100);
+/// How often the logs are trimmed and the status is taken.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long live samples are held at the start, until the recording has all that was written before
@@ -35,6 +37,12 @@ const BACKFILL_OVERLAP: Duration = Duration::from_secs(2);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 const DRAIN_POLL: Duration = Duration::from_millis(20);
+
+/// How often a flag is polled whose owner does not wake the bridge, and a session that is opening.
+const FLAG_POLL: Duration = Duration::from_millis(100);
+
+/// The longest sleep of the main loop, after which it notices a failed disk.
+const IDLE_SLEEP: Duration = Duration::from_secs(2);
 
 /// The optional collaborators of a bridge.
 #[derive(Default)]
@@ -52,6 +60,9 @@ pub struct Hooks<'a> {
     pub outbox: Option<&'a mut dyn Outbox>,
     /// Takes what other sites upload. It needs a log on disk.
     pub inbox: Option<&'a mut dyn Inbox>,
+    /// Takes a waker, and uses it when the flag `stop` is set. The bridge then does not poll that.
+    #[doc(hidden)]
+    pub wake_on_stop: Option<&'a (dyn Fn(Waker) + Sync)>,
 }
 
 /// Bridges until `stop` is set. `types` are those that travel with this site's topics.
@@ -85,37 +96,66 @@ pub fn run_observed(
     options: &Options,
     types: &TypeRegistry,
     stop: &AtomicBool,
-    hooks: Hooks<'_>,
+    mut hooks: Hooks<'_>,
     observe: Observer<'_>,
     ready: impl FnOnce(),
 ) -> Result<(), Error> {
     check(bridge, options, &hooks)?;
-    let Hooks { recording, mut past, outbox, inbox, .. } = hooks;
+    let mut ready = Some(ready);
+    loop {
+        let ready_once = || ready.take().map_or((), |ready| ready());
+        match run_once(bridge, options, types, stop, &mut hooks, observe, ready_once)? {
+            Ending::Stopped => return Ok(()),
+            Ending::MissedInterface(interface) => {
+                tracing::warn!(
+                    "the network interface {interface} came up later, so the bridge starts over to use it"
+                );
+            }
+        }
+    }
+}
+
+/// Why the main loop has ended without an error.
+enum Ending {
+    Stopped,
+    /// The bridge needs a new participant, and with it new readers and proxies.
+    MissedInterface(String),
+}
+
+fn run_once(
+    bridge: &BridgeOptions,
+    options: &Options,
+    types: &TypeRegistry,
+    stop: &AtomicBool,
+    hooks: &mut Hooks<'_>,
+    observe: Observer<'_>,
+    ready: impl FnOnce(),
+) -> Result<Ending, Error> {
+    let Hooks { recording, past, outbox, inbox, wake_on_stop, .. } = hooks;
+    let mut past = past.as_deref_mut().map(|past| past as &mut dyn Past);
     let consumers =
         LocalConsumers { has_recording: recording.is_some(), has_inbox: inbox.is_some() };
     let context = Arc::new(BridgeContext::open(bridge, options, consumers)?);
     let mut main = MainLoop::start(&context, bridge, types, &mut past, stop)?;
+    if let Some(wake_on_stop) = wake_on_stop {
+        wake_on_stop(main.bus.participant.waker());
+        main.longest_sleep = IDLE_SLEEP;
+    }
     ready();
 
-    let is_closing = AtomicBool::new(false);
+    let closing = Signal::default();
     let outcome = std::thread::scope(|scope| {
         let context = &context;
-        let syncer = scope.spawn(|| every(SYNC_INTERVAL, &is_closing, || context.sync()));
-        scope.spawn(|| {
-            let mut collector = StatusCollector::default();
-            every(REVIEW_INTERVAL, &is_closing, || {
-                review(context, &mut collector, observe);
-                Ok(())
-            })
-        });
+        let syncer = scope.spawn(|| sync_until_closed(context));
+        scope.spawn(|| Reviewer::default().run(context, &closing, observe));
         if let Some(recording) = recording {
-            scope.spawn(move || record::run(context, recording));
+            scope.spawn(move || record::run(context, &mut **recording));
         }
         if let Some(outbox) = outbox {
-            scope.spawn(move || upload::send(context, outbox));
+            scope.spawn(move || upload::send(context, &mut **outbox));
         }
         if let Some(inbox) = inbox {
-            scope.spawn(move || upload::receive(context, inbox));
+            scope.spawn(move || upload::receive(context, &mut **inbox));
         }
 
         // The syncer finishes early only if the disk has failed.
@@ -124,20 +164,22 @@ pub fn run_observed(
 
         // The last sync comes before the end, so that the receivers can acknowledge all that is in
         // the logs, and the recording gets it.
-        is_closing.store(true, Ordering::Release);
+        closing.raise();
+        context.store.sync_timer.close();
         let synced = syncer.join();
         context.end();
         let synced = synced.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        outcome.and(synced)
+        outcome.and_then(|ending| synced.map(|()| ending))
     });
 
     let closed = main.close();
     trim::count_lost_at_stop(&context);
-    review(&context, &mut StatusCollector::default(), observe);
+    Reviewer::default().review(&context, observe);
 
-    outcome?;
+    let ending = outcome?;
     closed?;
-    context.store.save_peers()
+    context.store.close()?;
+    Ok(ending)
 }
 
 fn check(bridge: &BridgeOptions, options: &Options, hooks: &Hooks<'_>) -> Result<(), Error> {
@@ -165,6 +207,7 @@ struct MainLoop {
     mode: Mode,
     /// `None` until a client has reached its router.
     transport: Option<Transport>,
+    longest_sleep: Duration,
 }
 
 impl MainLoop {
@@ -184,6 +227,7 @@ impl MainLoop {
         }
         let bus = Arc::new(Bus::join(bridge, types, &context.routes)?);
         intake.remember_participants(&bus)?;
+        context.store.wake_on_new_feed(bus.participant.waker());
 
         // IMPORTANT: the outlets start before anything is received. Each one limits its saved
         // position to where its log ends.
@@ -199,6 +243,7 @@ impl MainLoop {
             connecting,
             mode: bridge.mode,
             transport: None,
+            longest_sleep: FLAG_POLL,
         };
         if let Err(error) = main.connect() {
             // The outlets are running already.
@@ -224,10 +269,18 @@ impl MainLoop {
         mut past: Option<&mut dyn Past>,
         stop: &AtomicBool,
         has_failed: impl Fn() -> bool,
-    ) -> Result<(), Error> {
+    ) -> Result<Ending, Error> {
         let begun = Instant::now();
         let mut discovery = DiscoveryTimer::default();
-        while !stop.load(Ordering::Relaxed) && !has_failed() {
+        loop {
+            // The epoch is read first, so that whatever happens during the turn prevents the sleep.
+            let epoch = self.bus.participant.epoch();
+            if stop.load(Ordering::Acquire) || has_failed() {
+                return Ok(Ending::Stopped);
+            }
+            if let Some(interface) = self.bus.participant.take_missed_interface() {
+                return Ok(Ending::MissedInterface(interface));
+            }
             let is_backfill_due = past.is_some() && begun.elapsed() > BACKFILL_OVERLAP;
             if is_backfill_due && let Some(past) = past.take() {
                 self.intake.backfill(past, stop)?;
@@ -236,7 +289,7 @@ impl MainLoop {
             }
 
             self.connect()?;
-            if discovery.poll(&self.bus, self.intake.is_waiting()) {
+            if discovery.poll(&self.bus.participant) {
                 let topics = self.bus.participant.topics();
                 self.intake.discover(&self.bus, &topics);
                 self.outlets.note_readers(&topics);
@@ -244,17 +297,27 @@ impl MainLoop {
 
             let may_have_more = self.intake.drain(&self.bus);
             self.intake.save_progress(&self.bus);
-            self.start_new_outlets();
+            let has_new_feeds = self.start_new_outlets();
+            if has_new_feeds || self.intake.awaits_discovery() {
+                discovery.hurry();
+            }
             if !may_have_more {
-                self.bus.participant.wait(self.intake.poll_interval());
+                let timeout = self.time_to_sleep().min(discovery.time_left());
+                self.bus.participant.wait_since(epoch, timeout);
             }
         }
-        Ok(())
     }
 
-    fn start_new_outlets(&mut self) {
+    fn time_to_sleep(&self) -> Duration {
+        let idle = if self.transport.is_some() { self.longest_sleep } else { FLAG_POLL };
+        self.intake.poll_interval().unwrap_or(idle)
+    }
+
+    /// Returns whether there are new feeds, or some that still lack their outlet.
+    fn start_new_outlets(&mut self) -> bool {
         let outcome = self.outlets.start_new();
-        self.context.report("a topic of another site cannot be written here", outcome);
+        let activity = "a topic of another site cannot be written here";
+        self.context.report(activity, outcome).unwrap_or(true)
     }
 
     /// Lets the samples from before the stop still cross. The deadline is for writers that never
@@ -270,7 +333,7 @@ impl MainLoop {
             if !self.intake.is_blocked() {
                 break;
             }
-            std::thread::sleep(self.intake.poll_interval());
+            std::thread::sleep(self.intake.poll_interval().unwrap_or(DRAIN_POLL));
         }
         self.intake.finish(&self.bus);
 
@@ -288,42 +351,51 @@ impl MainLoop {
     }
 }
 
-/// Runs `work` periodically, and once more at the end.
-fn every(
-    interval: Duration,
-    is_closing: &AtomicBool,
-    mut work: impl FnMut() -> Result<(), Error>,
-) -> Result<(), Error> {
-    loop {
-        let is_last = is_closing.load(Ordering::Acquire);
-        let due = Instant::now() + interval;
-        work()?;
-        if is_last {
-            return Ok(());
-        }
-        while Instant::now() < due && !is_closing.load(Ordering::Acquire) {
-            std::thread::sleep(due.saturating_duration_since(Instant::now()).min(SYNC_INTERVAL));
-        }
+/// Syncs the logs whenever that is due, and once more when their timer is closed.
+fn sync_until_closed(context: &BridgeContext) -> Result<(), Error> {
+    while context.store.sync_timer.wait() {
+        context.sync()?;
     }
+    context.sync()
 }
 
 /// Maintains the logs, and reports the status.
-fn review(context: &BridgeContext, collector: &mut StatusCollector, observe: Observer<'_>) {
-    context.report("the log cannot be maintained", maintain(context));
+#[derive(Default)]
+struct Reviewer {
+    collector: StatusCollector,
+    file: StatusFile,
+}
 
-    let status = collector.collect(context);
-    if let Some(dir) = context.store.dir() {
-        // If the write fails, the previous status stays, with its time.
-        let _ = status.write(dir);
+impl Reviewer {
+    /// Reviews periodically until `closing` is raised.
+    fn run(&mut self, context: &BridgeContext, closing: &Signal, observe: Observer<'_>) {
+        while closing.count() == 0 {
+            let due = Instant::now() + REVIEW_INTERVAL;
+            self.review(context, observe);
+            closing.wait(0, due.saturating_duration_since(Instant::now()));
+        }
     }
-    observe(context, &status);
+
+    fn review(&mut self, context: &BridgeContext, observe: Observer<'_>) {
+        if context.store.check_folder().is_err() {
+            // The sync meets the same error, and ends the bridge.
+            context.store.sync_timer.hurry();
+        }
+        context.report("the log cannot be maintained", maintain(context));
+
+        let status = self.collector.collect(context);
+        if let Some(dir) = context.store.dir() {
+            self.file.update(dir, &status);
+        }
+        observe(context, &status);
+    }
 }
 
 fn maintain(context: &BridgeContext) -> Result<(), Error> {
     // Trimming comes first, since saving the peers' state needs disk space.
     trim::trim(context)?;
     context.store.forget_marked_sites()?;
-    context.store.save_peers()
+    context.store.save_peers_if_due()
 }
 
 /// Whether all connected sites and all outlets have caught up.

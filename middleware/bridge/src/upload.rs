@@ -13,6 +13,7 @@ use tidewire_bus::now_ns;
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 use tidewire_qos::Qos;
 use tidewire_qos::names::ROS_GRAPH;
+use tidewire_text::duration::Backoff;
 
 use crate::context::BridgeContext;
 use crate::log::Cursor;
@@ -25,8 +26,12 @@ use crate::{Error, Failure, Topic};
 /// the disk twice.
 const MAX_UNSENT_CHUNKS: u64 = 8;
 
-/// The pause when there is nothing to do, or after an error.
-const IDLE_POLL: Duration = Duration::from_millis(250);
+/// The pauses when there is nothing to do, or after errors.
+const IDLE_PAUSES: Backoff =
+    Backoff { initial: Duration::from_millis(250), max: Duration::from_secs(2) };
+
+/// Uploads are never urgent, so they yield the CPU and the disk to other programs.
+const NICENESS: i32 = 5;
 
 /// Tells whether a local topic is worth uploading.
 pub type TopicTest = Arc<dyn Fn(&str) -> bool + Send + Sync>;
@@ -67,11 +72,23 @@ pub fn send(context: &Arc<BridgeContext>, outbox: &mut dyn Outbox) {
         let context = context.clone();
         move |topic| topic != ROS_GRAPH && !arrives_live(&context, topic)
     });
-    while !context.has_ended() {
+    work_in_background(context, || {
         let outcome = send_chunk(context, outbox, &is_wanted);
-        let has_sent = context.report("snapshots are not uploaded", outcome).unwrap_or(false);
-        if !has_sent {
-            std::thread::sleep(IDLE_POLL);
+        context.report("snapshots are not uploaded", outcome).unwrap_or(false)
+    });
+}
+
+/// Repeats `round`, which returns whether it has done something, until the bridge ends.
+fn work_in_background(context: &BridgeContext, mut round: impl FnMut() -> bool) {
+    // On Linux this concerns the calling thread alone. The work is the same at any priority.
+    let _ = rustix::process::nice(NICENESS);
+    let mut idle_rounds: u32 = 0;
+    while !context.has_ended() {
+        if round() {
+            idle_rounds = 0;
+        } else {
+            context.sleep(IDLE_PAUSES.delay(idle_rounds));
+            idle_rounds = idle_rounds.saturating_add(1);
         }
     }
 }
@@ -160,14 +177,11 @@ fn as_sample(chunk: Vec<u8>) -> Sample {
 /// Moves the chunks of other sites from the log into the inbox, until the bridge ends.
 pub fn receive(context: &BridgeContext, inbox: &mut dyn Inbox) {
     let mut cursors = HashMap::new();
-    while !context.has_ended() {
+    work_in_background(context, || {
         let round = receive_chunks(context, inbox, &mut cursors);
         let activity = "uploaded snapshots cannot be stored, and wait in the log";
-        let has_stored = context.report(activity, round).unwrap_or(false);
-        if !has_stored {
-            std::thread::sleep(IDLE_POLL);
-        }
-    }
+        context.report(activity, round).unwrap_or(false)
+    });
 }
 
 /// Stores one chunk of each site. Returns whether there was any.

@@ -166,6 +166,10 @@ impl Inlet {
         }
     }
 
+    pub fn holds_samples(&self) -> bool {
+        !self.ready.is_empty() || self.throttle.as_ref().is_some_and(Throttle::is_resting)
+    }
+
     /// Lets those samples pass the rate limit that are due by now.
     pub fn release_due(&mut self) {
         if let Some(throttle) = &mut self.throttle {

@@ -31,8 +31,8 @@ const PROGRESS_INTERVAL_NS: i64 = BACKFILL_MARGIN_NS / 4;
 /// How long the writers of the last run stay listed while discovery has yet to find them again.
 const REDISCOVERY_TIME: Duration = Duration::from_secs(15);
 
-/// How long the intake waits for samples, and how long for space in a log in memory.
-const IDLE_POLL: Duration = Duration::from_millis(10);
+/// How often the intake looks at samples that it holds back, and at a log in memory that is full.
+const HOLDING_POLL: Duration = Duration::from_millis(10);
 const BLOCKED_POLL: Duration = Duration::from_millis(1);
 
 const ACTIVITY: &str = "samples of this site cannot be stored, so their writers are blocked";
@@ -49,6 +49,8 @@ pub struct Intake {
     first_discovery: Option<Instant>,
     /// When the logs last had every received sample, in ns since 1970.
     caught_up_at: i64,
+    /// [`Self::samples_taken`] when that time was last saved.
+    taken_at_last_save: u64,
 }
 
 impl Intake {
@@ -61,6 +63,7 @@ impl Intake {
             is_backfilling: false,
             first_discovery: None,
             caught_up_at: 0,
+            taken_at_last_save: 0,
         })
     }
 
@@ -182,9 +185,11 @@ impl Intake {
         may_have_more
     }
 
-    /// Whether samples are held until more is known of their writer.
-    pub fn is_waiting(&self) -> bool {
-        !self.is_backfilling && self.sources.values().any(TopicSource::is_waiting)
+    /// Whether [`Self::discover`] may soon learn more of a writer, although the bus does not change.
+    pub fn awaits_discovery(&self) -> bool {
+        let holds_samples =
+            !self.is_backfilling && self.sources.values().any(TopicSource::is_waiting);
+        holds_samples || self.ros.expects_news()
     }
 
     /// Whether some topic is not read because its log has no space.
@@ -192,8 +197,15 @@ impl Intake {
         self.sources.values().any(|source| source.is_blocked)
     }
 
-    pub fn poll_interval(&self) -> Duration {
-        if self.is_blocked() { BLOCKED_POLL } else { IDLE_POLL }
+    /// When to call [`Self::drain`] again. `None` if only a new sample gives it work.
+    pub fn poll_interval(&self) -> Option<Duration> {
+        if self.is_blocked() {
+            Some(BLOCKED_POLL)
+        } else if self.is_backfilling || self.sources.values().any(TopicSource::has_timers) {
+            Some(HOLDING_POLL)
+        } else {
+            None
+        }
     }
 
     /// Periodically saves how far the bus was read. If that fails, the next backfill only reads
@@ -202,9 +214,27 @@ impl Intake {
         let _ = self.remember_participants(bus);
         let Some(runs) = &mut self.runs else { return };
         let unsaved = runs.until.map_or(0, |until| self.caught_up_at.saturating_sub(until));
-        if unsaved > PROGRESS_INTERVAL_NS {
-            let _ = runs.save_until(self.caught_up_at);
+        if unsaved <= PROGRESS_INTERVAL_NS {
+            return;
         }
+        // An idle bridge writes nothing. The next backfill finds no samples in that time.
+        let taken = Self::samples_taken(&self.context);
+        if taken == self.taken_at_last_save {
+            runs.until = Some(self.caught_up_at);
+        } else if runs.save_until(self.caught_up_at).is_ok() {
+            self.taken_at_last_save = taken;
+        }
+    }
+
+    /// A count that grows with each sample of this site, whether it is logged or left out.
+    fn samples_taken(context: &BridgeContext) -> u64 {
+        let mut taken = 0;
+        for feed in context.store.feeds().iter().filter(|feed| feed.is_own) {
+            taken += feed.log.next_index();
+            taken += feed.thinned.load(Ordering::Relaxed);
+            taken += feed.undemanded.load(Ordering::Relaxed);
+        }
+        taken
     }
 
     /// Appends the samples that are held back. During a backfill they are left to the next one.
@@ -212,6 +242,12 @@ impl Intake {
         if !self.is_backfilling {
             for source in self.sources.values_mut() {
                 source.finish(&self.context, bus);
+            }
+            // An idle time was not saved, and the next run may send further topics.
+            if let Some(runs) = &mut self.runs
+                && let Some(until) = runs.until
+            {
+                let _ = runs.save_until(until);
             }
         }
     }

@@ -22,7 +22,6 @@ mod writer;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tidewire_bus::origin::BRIDGE_PREFIX;
@@ -32,11 +31,6 @@ use tidewire_idl::TypeRegistry;
 use tidewire_qos::Profile;
 
 use crate::{BridgeError, BridgeOptions, Routes};
-
-/// Topics are examined on each discovery event, and at this interval; or at the short one while
-/// samples wait for an answer.
-const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
-const SHORT_DISCOVERY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Shared memory takes 64 writers of a topic on a host, and 2,048 endpoints of a participant.
 /// Proxies leave room for the others.
@@ -155,28 +149,4 @@ fn builder(options: &BridgeOptions, profile: Option<Profile>) -> Builder {
         builder = builder.interface(interface.clone());
     }
     builder
-}
-
-/// Decides when the topics of the bus are examined again.
-#[derive(Default)]
-pub struct DiscoveryTimer {
-    last_examined: Option<Instant>,
-    /// The count of [changes](Participant::changes) at that time.
-    seen_changes: u64,
-}
-
-impl DiscoveryTimer {
-    /// Returns whether the topics should be examined now, and restarts the timer if so.
-    pub fn poll(&mut self, bus: &Bus, is_urgent: bool) -> bool {
-        // The count is read before the topics are, so that a concurrent change is found next time.
-        let changes = bus.participant.changes();
-        let interval = if is_urgent { SHORT_DISCOVERY_INTERVAL } else { DISCOVERY_INTERVAL };
-        let is_due = changes != self.seen_changes
-            || self.last_examined.is_none_or(|last| last.elapsed() >= interval);
-        if is_due {
-            self.last_examined = Some(Instant::now());
-            self.seen_changes = changes;
-        }
-        is_due
-    }
 }

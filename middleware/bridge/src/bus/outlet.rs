@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::origin::Origin;
 use tidewire_bus::{BusError, WriteBatch, now_ns};
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
+use tidewire_text::duration::Backoff;
 
 use super::Bus;
 use super::proxy::Proxy;
@@ -45,8 +46,11 @@ const MAX_UNLISTED_PROXIES: usize = 64;
 /// How long samples with a lifespan wait for the first measurement of their site's clock.
 const CLOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
-// How long the outlet sleeps while it waits for samples, for an earlier feed, and for the clock.
-const IDLE_POLL: Duration = Duration::from_millis(250);
+/// Samples wake the outlet, but proxies also retire with the time.
+const IDLE_PAUSES: Backoff =
+    Backoff { initial: Duration::from_millis(250), max: Duration::from_secs(2) };
+
+// How long the outlet sleeps while it waits for an earlier feed, and for the clock.
 const PREDECESSOR_POLL: Duration = Duration::from_millis(10);
 const CLOCK_POLL: Duration = Duration::from_millis(2);
 
@@ -123,8 +127,13 @@ impl Outlet {
 
     /// Runs until the bridge ends.
     pub fn run(mut self) {
-        while !self.context.has_ended() {
+        let mut idle_rounds: u32 = 0;
+        loop {
+            // The count is read first, so that the end of the bridge also ends the wait below.
             let seen = self.feed.events.count();
+            if self.context.has_ended() {
+                break;
+            }
             if let Err(error) = self.publish_round() {
                 self.report_error(&error);
                 // The cursor has read further than was published.
@@ -135,7 +144,9 @@ impl Outlet {
 
             *self.position.error.lock() = None;
             if self.cursor.index() >= self.feed.log.next_index() {
-                self.feed.events.wait(seen, IDLE_POLL);
+                self.feed.events.wait(seen, IDLE_PAUSES.delay(idle_rounds));
+                let is_idle = self.feed.events.count() == seen;
+                idle_rounds = if is_idle { idle_rounds.saturating_add(1) } else { 0 };
             }
         }
         self.proxies.values().for_each(Proxy::settle);

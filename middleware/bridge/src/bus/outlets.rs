@@ -28,8 +28,10 @@ impl Outlets {
         Self { context: context.clone(), bus: bus.clone(), known_feeds: 0, threads: Vec::new() }
     }
 
-    /// Starts an outlet for each new feed that is published here.
-    pub fn start_new(&mut self) -> Result<(), Error> {
+    /// Starts an outlet for each new feed that is published here. Returns whether there are new
+    /// feeds.
+    pub fn start_new(&mut self) -> Result<bool, Error> {
+        let known_before = self.known_feeds;
         for feed in self.context.store.feeds_from(self.known_feeds) {
             if self.context.consumes(&feed) {
                 let position = self.context.position_of(&feed)?;
@@ -41,7 +43,7 @@ impl Outlets {
             }
             self.known_feeds += 1;
         }
-        Ok(())
+        Ok(self.known_feeds > known_before)
     }
 
     /// Tells the feeds whether a program here reads them, which decides whether those on demand

@@ -29,6 +29,11 @@ pub struct RosDiscovery {
 }
 
 impl RosDiscovery {
+    /// Whether a list of nodes has arrived, or the description of a type is about to.
+    pub fn expects_news(&self) -> bool {
+        self.graph.has_news() || self.descriptions.is_asking()
+    }
+
     /// Gives a writer its node, and the type that the node describes, as far as they are known by
     /// now. The node is set even if the type cannot be had.
     pub fn describe(

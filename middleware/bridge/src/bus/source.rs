@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tidewire_bus::qos_class::QosClass;
-use tidewire_bus::{BusError, EndpointInfo, RawReader, RawTopic, Spared, now_ns};
+use tidewire_bus::{BusError, EndpointInfo, Participant, RawReader, RawTopic, Spared, now_ns};
 use tidewire_idl::{Guid, Sample, TypeHandle};
 use tidewire_qos::Qos;
 use tidewire_qos::names::{is_ros, ros_topic};
@@ -201,10 +201,14 @@ impl TopicSource {
             raw,
         };
         if let Some(index) = self.readers.iter().position(|reader| reader.key == key) {
+            if let Err(error) = self.readers[index].reader.prepare_for(writer) {
+                tracing::warn!(topic = self.topic, %error, "a writer of this host is not bridged");
+            }
             return Some(index);
         }
 
-        let reader = match self.create_reader(bus, &key, profile_qos) {
+        let participant = bus.participant.for_readers_of(std::slice::from_ref(writer));
+        let reader = match self.create_reader(&participant, &key, profile_qos) {
             Ok(reader) => reader,
             Err(error) => {
                 tracing::warn!(topic = self.topic, %error, "topic not bridged");
@@ -234,7 +238,7 @@ impl TopicSource {
 
     fn create_reader(
         &self,
-        bus: &Bus,
+        participant: &Participant,
         key: &ReaderKey,
         profile_qos: Option<Qos>,
     ) -> Result<RawReader, BusError> {
@@ -242,8 +246,8 @@ impl TopicSource {
         let resource_limits = Qos::reliable().resource_limits;
         let qos = profile_qos.unwrap_or_else(|| Qos { resource_limits, ..key.class.request() });
         let reader = match &key.key_type {
-            Some(ty) => bus.participant.raw_reader_of(&key.raw, ty, &qos)?,
-            None => bus.participant.raw_reader(&key.raw, &qos)?,
+            Some(ty) => participant.raw_reader_of(&key.raw, ty, &qos)?,
+            None => participant.raw_reader(&key.raw, &qos)?,
         };
         reader.spare(self.spared)?;
         Ok(reader)
@@ -268,6 +272,11 @@ impl TopicSource {
     /// Whether samples are held until more is known of their writer.
     pub fn is_waiting(&self) -> bool {
         self.has_unassigned && self.writers.values().any(LocalWriter::has_held)
+    }
+
+    /// Whether samples wait for a moment in time, or for another attempt to append them.
+    pub fn has_timers(&self) -> bool {
+        self.is_waiting() || self.inlets.iter().any(Inlet::holds_samples)
     }
 
     /// Whether a writer belongs to a feed now. It is `None` for a writer that has not been assigned

@@ -64,6 +64,11 @@ impl Throttle {
         }
     }
 
+    /// Whether the interval of some instance is running.
+    pub fn is_resting(&self) -> bool {
+        !self.ends.is_empty()
+    }
+
     /// Adds to `out` what is due.
     pub fn release_due(&mut self, now: i64, out: &mut Vec<Sample>) {
         let max_ahead = self.interval.saturating_add(CLOCK_STEP_NS);

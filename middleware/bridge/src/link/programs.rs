@@ -8,10 +8,9 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use bytes::Bytes;
-use crossbeam_channel::Receiver;
+use crossbeam_channel::{Receiver, select};
 use tidewire_bus::now_ns;
 use tidewire_idl::{Sample, SampleInfo};
 use tidewire_qos::{Durability, History, Qos};
@@ -32,9 +31,6 @@ const MAX_QUEUED_SAMPLES: usize = 16_384;
 
 /// The keys that are warned of are bounded, since any program on zenoh can make up names.
 const MAX_WARNINGS: usize = 4096;
-
-/// How long the thread waits for a sample before it checks whether the bridge has ended.
-const IDLE_POLL: Duration = Duration::from_millis(100);
 
 /// Subscribes to the samples of programs, until the bridge ends.
 pub fn subscribe(context: &Arc<BridgeContext>, session: &zenoh::Session) -> Result<(), Error> {
@@ -82,9 +78,12 @@ struct ProgramReceiver {
 impl ProgramReceiver {
     fn run(mut self, samples: &Receiver<zenoh::sample::Sample>) {
         while !self.context.has_ended() {
-            if let Ok(sample) = samples.recv_timeout(IDLE_POLL) {
-                self.receive(&sample);
-            }
+            let sample = select! {
+                recv(samples) -> sample => sample.ok(),
+                recv(self.context.ended) -> _ => None,
+            };
+            let Some(sample) = sample else { return };
+            self.receive(&sample);
         }
     }
 

@@ -16,7 +16,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use crossbeam_channel::Receiver;
+use crossbeam_channel::{Receiver, select};
 use tidewire_bus::now_ns;
 
 use super::batch::{Batch, MAX_BATCH_BYTES};
@@ -61,10 +61,13 @@ const INTERESTS_INTERVAL: Duration = Duration::from_secs(2);
 const BUSY_ACK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long the receiver waits for a message before it looks at paused feeds, at unsynced messages,
-/// or at anything else.
+/// or at the demand for feeds.
 const PAUSED_POLL: Duration = Duration::from_millis(2);
 const UNSYNCED_POLL: Duration = Duration::from_millis(50);
-const IDLE_POLL: Duration = Duration::from_millis(100);
+const DEMAND_POLL: Duration = Duration::from_millis(100);
+
+/// Otherwise only a message gives it work.
+const IDLE_SLEEP: Duration = Duration::from_secs(60);
 
 /// Why a session ends. The sender shows the text.
 #[derive(Debug, thiserror::Error)]
@@ -176,8 +179,12 @@ impl LinkReceiver {
     /// Runs until the bridge ends.
     pub fn run(mut self, requests: &Receiver<ReceivedRequest>) {
         while !self.context.has_ended() {
-            let timeout = self.session.as_ref().map_or(IDLE_POLL, ReceiveSession::poll_interval);
-            let first = requests.recv_timeout(timeout);
+            let timeout = self.session.as_ref().map_or(IDLE_SLEEP, ReceiveSession::poll_interval);
+            let first = select! {
+                recv(requests) -> request => request.ok(),
+                recv(self.context.ended) -> _ => None,
+                default(timeout) => None,
+            };
             self.last_ack = Instant::now();
 
             let further = requests.try_iter().take(MAX_FURTHER_REQUESTS);
@@ -226,6 +233,10 @@ impl LinkReceiver {
             self.learn_from(greeting);
         }
 
+        // The site may greet because its clock was set, which the sender has to measure again.
+        self.link.is_site_active.store(true, Ordering::Relaxed);
+        self.context.store.events.raise();
+
         let is_current_release = greeting.is_some();
         self.session =
             Some(ReceiveSession { id, forgotten, is_current_release, ..ReceiveSession::default() });
@@ -252,6 +263,10 @@ impl LinkReceiver {
             return Err(Refusal::Gap);
         }
 
+        let is_keep_alive = fragments.is_empty();
+        if !is_keep_alive {
+            self.link.is_site_active.store(true, Ordering::Relaxed);
+        }
         for fragment in fragments {
             session.on_fragment(fragment, &self.context, &self.link.site)?;
             if self.last_ack.elapsed() > BUSY_ACK_INTERVAL {
@@ -262,10 +277,15 @@ impl LinkReceiver {
         session.number = number;
         session.micros = (received - self.clock).as_micros() as u64;
 
-        // Only the last message before each sync needs to be remembered.
-        let round = self.context.syncs.next();
-        session.unsynced.pop_back_if(|pending| pending.round == round);
-        session.unsynced.push_back(PendingSync { round, last_message: number });
+        if is_keep_alive && session.unsynced.is_empty() {
+            // It has nothing to sync, so one acknowledgement says all.
+            session.synced = number;
+        } else {
+            // Only the last message before each sync needs to be remembered.
+            let round = self.context.request_sync();
+            session.unsynced.pop_back_if(|pending| pending.round == round);
+            session.unsynced.push_back(PendingSync { round, last_message: number });
+        }
         self.link.state.lock().to_come = behind;
         Ok(())
     }
@@ -330,10 +350,12 @@ impl ReceiveSession {
     fn poll_interval(&self) -> Duration {
         if self.interests.iter().any(|(_, interest)| *interest == Interest::Paused) {
             PAUSED_POLL
-        } else if self.unsynced.is_empty() {
-            IDLE_POLL
-        } else {
+        } else if !self.unsynced.is_empty() {
             UNSYNCED_POLL
+        } else if !self.watched.is_empty() {
+            DEMAND_POLL
+        } else {
+            IDLE_SLEEP
         }
     }
 

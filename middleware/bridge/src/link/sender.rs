@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::Receiver;
 use tidewire_bus::now_ns;
+use tidewire_text::duration::saturating_nanos;
 
 use super::message::{Fragment, Greeting, Interest, Message, Request, Response, VERSION, run_id};
 use super::pacer::{Allowance, Pacer};
@@ -35,13 +36,23 @@ use crate::log::topic::FeedMeta;
 /// How long the sender waits before it repeats a hello, or tries again after an error.
 const RETRY_S: f64 = 1.0;
 
-/// An idle link gets an empty data message at this interval.
+/// A sender without samples sends an empty data message at this interval. Its acknowledgement
+/// measures the site's clock, and shows that no earlier message was lost.
 const KEEP_ALIVE_S: f64 = 2.0;
+
+/// While nothing crosses in either direction, the interval is this. Fleets pay for each byte.
+const IDLE_KEEP_ALIVE_S: f64 = 30.0;
+
+/// A message that is not acknowledged within this time counts as unanswered.
+const UNANSWERED_S: f64 = 4.0;
+
+/// If the wall clock has gained or lost this much on the steady one, it was set.
+const CLOCK_STEP_NS: i64 = 100_000_000;
 
 /// A session ends when a message has not been acknowledged for this long.
 const SILENCE_TIMEOUT_S: f64 = 120.0;
 
-/// The sender wakes at least this often, since no event tells that a keep-alive is due or the link
+/// A sender with messages under way wakes at least this often, since no event tells that the link
 /// has stalled.
 const MAX_WAIT_S: f64 = RETRY_S / 4.0;
 
@@ -57,6 +68,8 @@ pub struct LinkSender {
     context: Arc<BridgeContext>,
     link: Arc<Link>,
     clock: Instant,
+    /// What the wall clock showed at the start of `clock`, by the last comparison of the two.
+    clock_origin_ns: i64,
     is_reachable: bool,
     /// The id of the session that is open, or that the hellos ask for.
     session_id: u32,
@@ -79,6 +92,8 @@ struct SendSession {
     /// The number of the last data message, and when that was sent.
     number: u64,
     last_sent: f64,
+    /// Whether samples have crossed in either direction since the last keep-alive.
+    is_active: bool,
     /// The batches that are not on the site's disk yet, oldest first.
     unsynced: VecDeque<SentBatch>,
 }
@@ -104,6 +119,7 @@ impl LinkSender {
             context,
             link,
             clock,
+            clock_origin_ns: now_ns(),
             is_reachable: false,
             session_id: 0,
             next_hello: 0.0,
@@ -113,8 +129,12 @@ impl LinkSender {
 
     /// Runs until the bridge ends.
     pub fn run(mut self, events: &Receiver<LinkEvent>) {
-        while !self.context.has_ended() {
+        loop {
+            // The count is read first, so that the end of the bridge also ends the wait below.
             let seen = self.context.store.events.count();
+            if self.context.has_ended() {
+                return;
+            }
             for event in events.try_iter() {
                 self.handle(event);
             }
@@ -127,10 +147,29 @@ impl LinkSender {
                 }
             };
             if wait > 0.0 {
-                let wait = Duration::from_secs_f64(wait.min(MAX_WAIT_S));
-                self.context.store.events.wait(seen, wait);
+                let wait = if self.is_idle() { KEEP_ALIVE_S } else { wait.min(MAX_WAIT_S) };
+                self.context.store.events.wait(seen, Duration::from_secs_f64(wait));
             }
         }
+    }
+
+    /// Whether only an event, or the time for a keep-alive, can give the sender work.
+    fn is_idle(&self) -> bool {
+        !self.is_reachable || self.session.as_ref().is_some_and(SendSession::is_idle)
+    }
+
+    /// Whether the wall clock was set since the last call.
+    fn was_clock_set(&mut self) -> bool {
+        // The thread may be held up between two readings, so the origin is known only as a range.
+        let before_ns = now_ns();
+        let elapsed_ns = saturating_nanos(self.clock.elapsed());
+        let earliest = before_ns - elapsed_ns;
+        let latest = now_ns() - elapsed_ns;
+
+        let was_set =
+            !(earliest - CLOCK_STEP_NS..latest + CLOCK_STEP_NS).contains(&self.clock_origin_ns);
+        self.clock_origin_ns = self.clock_origin_ns.min(latest).max(earliest);
+        was_set
     }
 
     fn now(&self) -> f64 {
@@ -157,6 +196,12 @@ impl LinkSender {
     fn handle(&mut self, event: LinkEvent) {
         match event {
             LinkEvent::Reachable(is_reachable) => {
+                // An idle link is seldom heard, but zenoh has watched it until now.
+                if self.session.as_ref().is_some_and(SendSession::is_idle)
+                    && let Some(peer) = self.context.store.peers.lock().get_mut(&self.link.site)
+                {
+                    peer.heard = Some(now_ns());
+                }
                 self.is_reachable = is_reachable;
                 if is_reachable && self.context.store.is_in_memory() {
                     // Samples from now on are kept for it, although the handshake takes a while.
@@ -212,6 +257,7 @@ impl LinkSender {
             number: 0,
             // A keep-alive goes at once, so that its acknowledgement measures the round trip.
             last_sent: now - KEEP_ALIVE_S,
+            is_active: true,
             unsynced: VecDeque::new(),
         });
         self.link.state.lock().is_joined = true;
@@ -265,8 +311,14 @@ impl LinkSender {
 
     /// Sends one message if one is due, and returns for how many seconds there is nothing to do.
     fn send_next(&mut self, now: f64) -> Result<f64, Error> {
+        // A hello makes both sites measure the clocks at once, which an idle link seldom does.
+        if self.was_clock_set() && self.session.as_ref().is_some_and(SendSession::is_idle) {
+            self.restart_session(0.0, None);
+        }
         let Some(session) = &mut self.session else { return Ok(self.send_hello_if_due(now)) };
-        if session.pacer.waits_since().is_some_and(|since| now - since > SILENCE_TIMEOUT_S) {
+        let waited = session.pacer.waits_since().map_or(0.0, |since| now - since);
+        self.link.state.lock().is_unanswered = waited > UNANSWERED_S;
+        if waited > SILENCE_TIMEOUT_S {
             self.restart_session(0.0, Some("it does not respond".to_owned()));
             return Ok(0.0);
         }
@@ -276,6 +328,7 @@ impl LinkSender {
         let response_bytes = self.link.response_bytes.swap(0, Ordering::Relaxed);
         session.pacer.charge(now, response_bytes as f64);
 
+        session.is_active |= self.link.is_site_active.swap(false, Ordering::Relaxed);
         let Some(data) = session.next_message(now)? else {
             return Ok(session.pacer.due(now).map_or(RETRY_S, |due| due - now));
         };
@@ -313,6 +366,13 @@ impl LinkSender {
 }
 
 impl SendSession {
+    /// Whether the site has all that this one has for it.
+    fn is_idle(&self) -> bool {
+        self.pacer.waits_since().is_none()
+            && self.unsynced.is_empty()
+            && self.tracks.iter().all(Track::has_sent_all)
+    }
+
     /// Adds tracks for new feeds, and moves live samples that waited too long to the backlog.
     fn review(&mut self, context: &BridgeContext, site: &str, now: f64) {
         for feed in context.store.feeds_from(self.known_feeds) {
@@ -403,10 +463,13 @@ impl SendSession {
 
         let number = self.number + 1;
         let fragments = self.take_fragments(number, allowance)?;
-        if fragments.is_empty() && now - self.last_sent < KEEP_ALIVE_S {
+        let is_busy = self.is_active || !self.is_idle();
+        let keep_alive = if is_busy { KEEP_ALIVE_S } else { IDLE_KEEP_ALIVE_S };
+        if fragments.is_empty() && now - self.last_sent < keep_alive {
             return Ok(None);
         }
 
+        self.is_active = !fragments.is_empty();
         self.number = number;
         self.last_sent = now;
         let behind = self.tracks.iter().map(Track::backlog_samples).sum();

@@ -270,6 +270,14 @@ impl Track {
         }
     }
 
+    /// Whether nothing is left to send, now or when the site wants it.
+    pub fn has_sent_all(&self) -> bool {
+        self.backlog.is_empty()
+            && self.live_cursor.index() >= self.feed.log.next_index()
+            && !self.can_send(LaneClass::Live)
+            && !self.can_send(LaneClass::Backlog)
+    }
+
     /// Whether a lane has something that may go now.
     pub fn can_send(&self, class: LaneClass) -> bool {
         if self.is_within_batch(class) {

@@ -12,7 +12,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -46,7 +46,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 const MAX_QUEUED_MESSAGES: usize = 16_384;
 
 /// How often outdated bridges are told about new topics.
-const NOTICE_INTERVAL: Duration = Duration::from_millis(200);
+const NOTICE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Bytes of the TCP, IP and Ethernet headers.
 pub const PACKET_HEADER_BYTES: usize = 66;
@@ -70,6 +70,8 @@ pub struct Link {
     pub own_run: u64,
     /// Bytes of responses that are not yet charged to the bandwidth limit.
     pub response_bytes: AtomicU64,
+    /// Whether the site has sent more than keep-alives since this site's last message.
+    pub is_site_active: AtomicBool,
     publisher: Publisher<'static>,
 }
 
@@ -355,6 +357,7 @@ impl Dispatcher {
             state: self.context.links.lock().entry(site.to_owned()).or_default().clone(),
             own_run: run_id(&self.session.zid().to_string()),
             response_bytes: AtomicU64::new(0),
+            is_site_active: AtomicBool::new(false),
             publisher: publisher.allowed_destination(Locality::Remote).wait()?,
         });
 

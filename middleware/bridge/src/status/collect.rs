@@ -233,7 +233,7 @@ fn reason_for_lag(site: &Site, link: &LinkState, now: i64) -> Option<String> {
 
     let reason = if !link.is_joined {
         "the link is down, or its bridge is not running"
-    } else if now - heard > MAX_SILENCE_NS {
+    } else if link.is_unanswered && now - heard > MAX_SILENCE_NS {
         "it does not respond: the link may be down"
     } else if !site.behind.is_late(now) {
         return None;

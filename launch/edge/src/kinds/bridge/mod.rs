@@ -20,11 +20,12 @@ use tidewire_idl::TypeRegistry;
 
 use self::forwarding::{Forwarding, is_same_folder};
 use self::recording::{BackfillSource, BridgeRecorder};
+use self::report::LatestReport;
 use self::uploads::{SnapshotInbox, SnapshotOutbox};
 use super::kind::{KindHooks, NodeKind, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
 use super::shared::retention::Limits;
-use crate::base::{Counts, NodeSpec, Report, Stop, bus};
+use crate::base::{Counts, NodeSpec, Stop, bus};
 
 /// How often the trial handshake is repeated while its endpoint is unreachable.
 const HANDSHAKE_RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -149,13 +150,14 @@ fn forward(
         if is_own_recording { recorder.as_ref().map(BridgeRecorder::store) } else { None };
     let mut inbox = params.upload_to.map(|recording| SnapshotInbox { recording, own_store });
 
-    let last_report = Arc::new(Mutex::new(Report::default()));
+    let report = Arc::new(Mutex::new(LatestReport::new(params.durable.is_some())));
     counts.provide({
-        let last_report = last_report.clone();
-        move || last_report.lock().clone()
+        let report = report.clone();
+        move || report.lock().get()
     });
-    let is_durable = params.durable.is_some();
-    let on_status = |status: &Status| *last_report.lock() = report::report(status, is_durable);
+    let on_status = |status: &Status| report.lock().update(status);
+
+    let wake_on_stop = |waker| stop.also_wake(waker);
 
     let mut hooks = tidewire_bridge::Hooks::default();
     hooks.recording = recorder.as_mut().map(|recorder| recorder as _);
@@ -163,6 +165,7 @@ fn forward(
     hooks.outbox = outbox.as_mut().map(|outbox| outbox as _);
     hooks.inbox = inbox.as_mut().map(|inbox| inbox as _);
     hooks.told = Some(&on_status);
+    hooks.wake_on_stop = Some(&wake_on_stop);
     tidewire_bridge::run_with(bridge, &options, types, stop.flag(), hooks)?;
 
     // The inbox may share the recorder's store, which only its last owner can close.

@@ -3,9 +3,41 @@
 //! In the status, a "flow" is one topic from one site. The `why` of a site says why it is not
 //! connected, and that of a flow says why it is blocked.
 
+use std::time::Instant;
+
 use tidewire_bridge::Status;
 
+use crate::base::report_pace::ReportPace;
 use crate::base::{Report, output};
+
+/// The report of a running bridge. An idle link's status differs from the last one only in times and
+/// rates. Those are taken over ever more seldom, so that the launcher is left alone.
+pub struct LatestReport {
+    is_durable: bool,
+    status: Option<Status>,
+    taken_over_at: Instant,
+    pace: ReportPace,
+}
+
+impl LatestReport {
+    pub fn new(is_durable: bool) -> Self {
+        Self { is_durable, status: None, taken_over_at: Instant::now(), pace: ReportPace::new() }
+    }
+
+    pub fn update(&mut self, status: &Status) {
+        if self.status.as_ref().is_none_or(|last| last.news() != status.news()) {
+            self.pace.restart();
+        }
+        if Instant::now() >= self.pace.repeat_due(self.taken_over_at) {
+            self.taken_over_at = Instant::now();
+            self.status = Some(status.clone());
+        }
+    }
+
+    pub fn get(&self) -> Report {
+        self.status.as_ref().map(|status| report(status, self.is_durable)).unwrap_or_default()
+    }
+}
 
 pub fn report(status: &Status, is_durable: bool) -> Report {
     let mut report = Report { ready: true, note: note(status), ..Report::default() };
