@@ -31,12 +31,14 @@ nodes:
   # --- plant ---
   plant-recorder:
     kind: record
+    resources: {class: record}
     site: plant
     respawn: *always-back
     params: {http: "127.0.0.1:${page}", boards: boards/plant}
 
   pump1:
     kind: pump
+    resources: {class: control}
     site: plant
     needs: [plant-recorder, plant-detector]
     params:
@@ -45,6 +47,7 @@ nodes:
 
   pump2:
     kind: pump
+    resources: {class: control}
     site: plant
     needs: [plant-recorder, plant-detector]
     params:
@@ -54,6 +57,7 @@ nodes:
 
   pump3:
     kind: pump
+    resources: {class: control}
     site: plant
     needs: [plant-recorder, plant-detector]
     params:
@@ -80,6 +84,7 @@ nodes:
 
   plant-bridge:
     kind: bridge
+    resources: {class: record}
     site: plant
     needs: plant-recorder
     params:
@@ -89,12 +94,14 @@ nodes:
   # --- exchange ---
   exchange-recorder:
     kind: record
+    resources: {class: record}
     site: exchange
     respawn: *always-back
     params: {http: "127.0.0.1:0", boards: boards/exchange}
 
   gateway:
     kind: gateway
+    resources: {class: control}
     site: exchange
     needs: [exchange-recorder, exchange-detector]
     params:
@@ -110,6 +117,7 @@ nodes:
 
   exchange-bridge:
     kind: bridge
+    resources: {class: record}
     site: exchange
     needs: exchange-recorder
     params:

@@ -12,7 +12,7 @@ use super::*;
 fn plant_launch_file() -> String {
     format!(
         "domain: {}\nnodes:\n  \
-           recorder: {{kind: record}}\n  \
+           recorder: {{kind: record, resources: {{class: record}}}}\n  \
            pump: {{kind: pump, needs: recorder, resources: {{pin: 0, deadline: 5ms}}}}\n  \
            plain: {{run: [sleep, '600']}}\n  \
            eyes: {{run: [sleep, '600'], resources: {{class: view}}}}\n",
@@ -95,6 +95,55 @@ fn nodes_get_the_resources_of_their_class_and_cgroups_are_removed() {
     assert_eq!(["pump", "eyes"].map(|node| priority(run.pid(node))), [nice(base); 2]);
     assert_eq!(proc_status(run.pid("pump"), "Cpus_allowed_list"), "0");
     assert_eq!(run.steps(), Vec::<String>::new());
+    run.interrupt();
+}
+
+/// The threads of a process and of its children.
+fn threads_below(pid: u32) -> Vec<u32> {
+    let mut threads = process_ids_in(format!("/proc/{pid}/task"));
+    for thread in threads.clone() {
+        let children = read(format!("/proc/{pid}/task/{thread}/children"));
+        for child in children.split_whitespace() {
+            threads.extend(threads_below(child.parse().unwrap()));
+        }
+    }
+    threads
+}
+
+#[test]
+fn nodes_that_ask_for_nothing_outrank_nobody_and_sleep_while_idle() {
+    const MAX_WAKEUPS_PER_SECOND: f64 = 30.0;
+    let sandbox = Sandbox::new();
+    let file = format!(
+        "domain: {}\nnodes:\n  \
+           recorder: {{kind: record}}\n  \
+           bridge: {{kind: bridge, params: {{site: robot, durable: log}}}}\n",
+        free_domain()
+    );
+    let run = sandbox.up("run", &file, "");
+    run.await_step("recorder priority");
+    run.await_step("bridge priority");
+    let threads = || threads_below(run.launcher.pid() as u32);
+
+    let wakeups = || -> u64 {
+        let counts = threads().into_iter().map(|id| proc_status(id, "voluntary_ctxt_switches"));
+        counts.filter_map(|count| count.parse::<u64>().ok()).sum()
+    };
+    until("they hardly wake", || {
+        let began = std::time::Instant::now();
+        let before = wakeups();
+        std::thread::sleep(std::time::Duration::from_secs(2));
+        // The sum falls when a thread ends.
+        let count = wakeups().checked_sub(before).unwrap_or(u64::MAX);
+        count as f64 / began.elapsed().as_secs_f64() <= MAX_WAKEUPS_PER_SECOND
+    });
+
+    let base = priority(std::process::id()).nice;
+    let recorder = run.pid("recorder");
+    assert!(threads().into_iter().map(priority).all(|of| of.nice >= base && of.real_time == 0));
+    assert_eq!(io_priority(recorder), io_priority(std::process::id()));
+    let compaction = threads().into_iter().find(|id| proc_status(*id, "Name") == "store-merge");
+    assert!(priority(compaction.unwrap()).nice > base);
     run.interrupt();
 }
 

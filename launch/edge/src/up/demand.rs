@@ -28,6 +28,11 @@ pub fn declared(deployment: &Deployment, node: &Node) -> Demand {
     }
 }
 
+/// Whether a [`declared`] demand lets its node outrank the other programs of its host.
+pub fn asks_for_priority(declared: &Demand) -> bool {
+    declared.resources.class.is_some() || declared.resources.deadline.is_some() || declared.nice < 0
+}
+
 /// Completes a demand with the defaults of the node's kind. External programs have none.
 pub fn with_defaults(node: &Node, mut demand: Demand) -> Demand {
     let Some((kind, params)) = kinds::of(node) else { return demand };

@@ -4,6 +4,7 @@
 use tidewire_resources::host::Means;
 
 use super::dashboard::Dashboard;
+use super::demand::asks_for_priority;
 use super::plan::Plan;
 use super::protocol::Management;
 use super::supervisor::{SupervisedHost, SupervisedNode, Supervisor};
@@ -48,7 +49,7 @@ impl RunDisplay {
             }
 
             let needs_priorities = management != Management::Off
-                && nodes.iter().any(|node| node.plan.demand.resources.class.is_some());
+                && nodes.iter().any(|node| asks_for_priority(&node.plan.declared_demand));
             if !self.quiet && self.resources && needs_priorities {
                 self.show_missing_means(host);
             }

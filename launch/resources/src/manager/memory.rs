@@ -108,6 +108,19 @@ impl MemoryUsage {
         self.stop_request.as_ref().map(|request| request.reason.as_str())
     }
 
+    /// Whether the node has not grown for a while, and was not asked to stop.
+    pub fn is_steady(&self) -> bool {
+        self.checks_since_peak >= STEADY_CHECKS && self.stop_request.is_none()
+    }
+
+    /// Lets the time of some checks pass that were not made.
+    pub fn skip(&mut self, checks: u32, is_idle: bool) {
+        self.checks_since_trim = self.checks_since_trim.saturating_add(checks);
+        if is_idle {
+            self.idle_checks = self.idle_checks.saturating_add(checks);
+        }
+    }
+
     pub fn record(&mut self, bytes: u64) {
         self.previous_bytes = self.bytes;
         self.bytes = bytes;

@@ -18,7 +18,7 @@ use tidewire_transport::latency::{Measured, Stage};
 
 use self::memory::{KernelLimits, MemoryAction};
 use self::node::ManagedNode;
-use self::share::CpuShare;
+use self::share::{CpuShare, Rank};
 use crate::host::cgroup::{Cgroup, CgroupHierarchy};
 use crate::host::cpu_latency::WakeLatencyRequest;
 use crate::host::load::{self, LoadGauge};
@@ -61,6 +61,7 @@ pub struct Manager {
     /// Readings that the controller has answered since the last move.
     responses: u32,
     last_reading: Instant,
+    is_memory_ample: bool,
     acts: Vec<(String, Act)>,
     steps: Vec<Step>,
 }
@@ -97,6 +98,7 @@ impl Manager {
             proven_moves: Vec::new(),
             responses: 0,
             last_reading: Instant::now(),
+            is_memory_ample: false,
             acts: Vec::new(),
             steps: Vec::new(),
         }
@@ -116,7 +118,18 @@ impl Manager {
     /// Takes charge of a process that has one thread and has not begun its work, so that its later
     /// threads and children inherit the settings.
     pub fn admit(&mut self, name: &str, pid: u32, demand: Demand) {
-        let share = CpuShare::new(name, pid, &demand, self.cpu_hierarchy.as_ref(), &self.abilities);
+        self.admit_with(name, pid, demand, Rank::OfClass);
+    }
+
+    /// Like [`admit`](Self::admit), for a node that must never outrank the host's other programs.
+    /// Its class and the controller can only lower its priority.
+    pub fn admit_as_guest(&mut self, name: &str, pid: u32, demand: Demand) {
+        self.admit_with(name, pid, demand, Rank::Guest);
+    }
+
+    fn admit_with(&mut self, name: &str, pid: u32, demand: Demand, rank: Rank) {
+        let hierarchy = self.cpu_hierarchy.as_ref();
+        let share = CpuShare::new(name, pid, &demand, rank, hierarchy, &self.abilities);
         let memory_group = match self.create_memory_group(name, pid, demand.resources.memory) {
             Ok(group) => group,
             Err(error) => {
@@ -168,6 +181,9 @@ impl Manager {
 
         let reason = match node.demand.resources.class {
             _ if node.demand.has_explicit_nice() => "set in its launch file".to_owned(),
+            Some(_) if node.share.is_guest() && self.moves.is_empty() => {
+                "its launch file asks for no priority".to_owned()
+            }
             Some(class) if self.moves.is_empty() => format!("its class is {}", class.name()),
             Some(class) => {
                 format!("its class is {}, and the controller's adjustments apply", class.name())
@@ -226,12 +242,34 @@ impl Manager {
 
     /// Checks the memory usage of all nodes.
     pub fn guard(&mut self) {
+        self.guard_after(1);
+    }
+
+    /// Does what this many calls of [`guard`](Self::guard) would have done on a
+    /// [quiet](Self::is_quiet) host, with one measurement.
+    pub fn guard_after(&mut self, checks: u32) {
         self.scan_processes();
         let host = self.gauge.memory();
+        self.is_memory_ample = host.available >= host.total / 4;
         for node in self.nodes.values_mut() {
+            node.memory_usage.skip(checks.saturating_sub(1), node.is_idle());
             node.measure_memory(&self.process_trees.processes(node.pid), host);
         }
         self.act_on_memory(host);
+    }
+
+    /// Whether there is nothing to watch closely, so that checks and readings can be rare: the nodes
+    /// hardly run and do not grow.
+    pub fn is_quiet(&self) -> bool {
+        self.is_memory_ample
+            && !self.nodes.is_empty()
+            && self.nodes.values().all(ManagedNode::is_quiet)
+    }
+
+    /// Whether the last reading is worth a decision. However busy other programs keep the host,
+    /// nothing is gained by throttling nodes that hardly run.
+    pub fn needs_controller(&self) -> bool {
+        !self.moves.is_empty() || !self.nodes.values().all(ManagedNode::is_resting_guest)
     }
 
     fn scan_processes(&mut self) {

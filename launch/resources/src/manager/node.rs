@@ -13,6 +13,9 @@ use crate::{Demand, MIB, NodeReading, Tuning};
 /// A node that uses fewer CPUs than this is idle.
 const IDLE_CPUS: f64 = 0.05;
 
+/// One that uses fewer than this hardly runs at all.
+const QUIET_CPUS: f64 = 0.01;
+
 /// A cgroup counts as throttled when it comes this close to the limit at which the kernel
 /// throttles.
 const THROTTLE_MARGIN_BYTES: u64 = 8 * MIB;
@@ -61,6 +64,21 @@ impl ManagedNode {
 
     pub fn is_idle(&self) -> bool {
         self.is_ready && self.used_cpus < IDLE_CPUS
+    }
+
+    /// Whether the node is built in, has no priority to enforce, and hardly runs.
+    pub fn is_resting_guest(&self) -> bool {
+        self.is_ready
+            && self.demand.is_builtin()
+            && self.share.is_guest()
+            && self.used_cpus < QUIET_CPUS
+    }
+
+    /// Whether the node needs no close watch.
+    pub fn is_quiet(&self) -> bool {
+        self.is_resting_guest()
+            && self.demand.resources.memory.is_none()
+            && self.memory_usage.is_steady()
     }
 
     /// Records the memory that the node's processes hold together.

@@ -32,6 +32,18 @@ const PROBATION_BUDGET_SHARE: f64 = 0.8;
 const FIRST_PROBATION_READINGS: u32 = 5;
 const MAX_PROBATION_READINGS: u32 = 600;
 
+/// The kernel's I/O priority for a thread that has none of its own.
+const DEFAULT_IO_LEVEL: u8 = 4;
+
+/// How a node stands to the other programs of its host.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rank {
+    /// It gets all that its class gives.
+    OfClass,
+    /// It gets nothing that would put it ahead of an ordinary program.
+    Guest,
+}
+
 #[derive(Default)]
 struct NodeThread {
     is_urgent: bool,
@@ -52,6 +64,7 @@ pub(super) struct CpuUsage {
 pub(super) struct CpuShare {
     node_name: String,
     pid: u32,
+    rank: Rank,
     group: Option<Cgroup>,
     threads: HashMap<u32, NodeThread>,
     /// The CPU time of the ended children of the node's processes, at the last measurement.
@@ -76,16 +89,24 @@ impl CpuShare {
         name: &str,
         pid: u32,
         demand: &Demand,
+        rank: Rank,
         hierarchy: Option<&CgroupHierarchy>,
         host: &Abilities,
     ) -> Self {
-        let group = create_cpu_group(name, pid, demand, hierarchy);
+        let group = match hierarchy {
+            Some(hierarchy) if needs_cpu_group(demand, rank) => {
+                create_cpu_group(name, pid, hierarchy)
+            }
+            _ => None,
+        };
         if !demand.pin.is_empty()
             && let Err(error) = sched::pin(pid, &demand.pin)
         {
             tracing::info!(node = name, %error, "it cannot be pinned");
         }
-        if let Some(class) = demand.resources.class {
+        if let Some(class) = demand.resources.class
+            && (rank == Rank::OfClass || io_level(class) > DEFAULT_IO_LEVEL)
+        {
             // A failure matters little, since many I/O schedulers ignore the level anyway.
             let _ = sched::set_io_level(pid, io_level(class));
         }
@@ -93,6 +114,7 @@ impl CpuShare {
         let mut share = Self {
             node_name: name.to_owned(),
             pid,
+            rank,
             group,
             threads: HashMap::new(),
             ended_children_ns: 0,
@@ -100,7 +122,7 @@ impl CpuShare {
             min_nice: host.least_nice,
             thread_nice: host.nice,
             group_nice: None,
-            realtime_priority: realtime_priority(demand, host),
+            realtime_priority: realtime_priority(demand, rank, host),
             // The end of an external program's start-up is unknown, so it needs one quiet reading.
             probation_left: if demand.urgent == Urgent::Unknown { 1 } else { 0 },
             next_probation: FIRST_PROBATION_READINGS,
@@ -118,6 +140,10 @@ impl CpuShare {
         share.apply_weight(demand, nice_offset);
         share.apply_policies(demand, None);
         share
+    }
+
+    pub fn is_guest(&self) -> bool {
+        self.rank == Rank::Guest
     }
 
     /// Describes the priority that [`Self::apply`] gave, such as "real-time 20, nice -10".
@@ -236,6 +262,7 @@ impl CpuShare {
 
     /// Sets the weight of the cgroup and the niceness of the threads.
     fn apply_weight(&mut self, demand: &Demand, nice_offset: i32) {
+        let nice_offset = if self.is_guest() { nice_offset.max(0) } else { nice_offset };
         let wanted = if demand.has_explicit_nice() {
             demand.nice.into()
         } else {
@@ -278,7 +305,8 @@ impl CpuShare {
 
         let mut granted = None;
         for (&id, thread) in &mut self.threads {
-            let wanted = choose_policy(demand, thread.is_urgent, realtime);
+            let is_urgent = thread.is_urgent && self.rank == Rank::OfClass;
+            let wanted = choose_policy(demand, is_urgent, realtime);
             if thread.requested_policy != Some(wanted) {
                 thread.requested_policy = Some(wanted);
                 // The thread may have ended, or have chosen a policy that we never set.
@@ -310,17 +338,21 @@ impl CpuShare {
     }
 }
 
-/// Moves a node into a CPU cgroup, if it needs one for a weight or a quota.
-fn create_cpu_group(
-    name: &str,
-    pid: u32,
-    demand: &Demand,
-    hierarchy: Option<&CgroupHierarchy>,
-) -> Option<Cgroup> {
-    if demand.resources.class.is_none() && demand.resources.cpu.is_none() {
-        return None;
-    }
-    match hierarchy?.create_group(name, pid) {
+/// Whether a node needs a cgroup, for a weight or a quota.
+///
+/// A guest whose weight is never lowered stays out of one. In a cgroup, the niceness of its
+/// background threads would count only against its own threads, and not against other programs.
+fn needs_cpu_group(demand: &Demand, rank: Rank) -> bool {
+    let has_weight = match demand.resources.class {
+        Some(Class::Control | Class::Record) => rank == Rank::OfClass,
+        Some(Class::Compute | Class::View) => true,
+        None => false,
+    };
+    has_weight || demand.resources.cpu.is_some()
+}
+
+fn create_cpu_group(name: &str, pid: u32, hierarchy: &CgroupHierarchy) -> Option<Cgroup> {
+    match hierarchy.create_group(name, pid) {
         Ok(group) => Some(group),
         Err(error) => {
             tracing::warn!(node = name, %error, "it has no control group");
@@ -338,8 +370,8 @@ fn io_level(class: Class) -> u8 {
     }
 }
 
-fn realtime_priority(demand: &Demand, host: &Abilities) -> Option<u8> {
-    if demand.has_explicit_nice() {
+fn realtime_priority(demand: &Demand, rank: Rank, host: &Abilities) -> Option<u8> {
+    if demand.has_explicit_nice() || rank == Rank::Guest {
         return None;
     }
     let highest = host.realtime?;

@@ -37,6 +37,9 @@ pub(super) struct ControllerHandle {
     /// The readings since the unanswered one, or since the process ended. `None` while nothing is
     /// awaited.
     missed_readings: Option<u32>,
+    /// A participant takes memory and is woken by discovery, so the controller joins no bus while
+    /// all nodes run as they were started.
+    has_news: bool,
     // These two are replayed to a restarted controller.
     buses: Vec<BusSpec>,
     latest_steps: LatestSteps,
@@ -52,6 +55,7 @@ impl ControllerHandle {
             input: None,
             is_dismissed: false,
             missed_readings: None,
+            has_news: false,
             buses: Vec::new(),
             latest_steps: LatestSteps::default(),
         }
@@ -106,11 +110,29 @@ impl ControllerHandle {
     pub fn join(&mut self, bus: &BusSpec) {
         if self.buses.iter().all(|known| known.domain != bus.domain) {
             self.buses.push(bus.clone());
+            if self.has_news {
+                self.send(ToController::Join(bus.clone()));
+            }
+        }
+    }
+
+    /// Has the steps published from now on, beginning with the current settings.
+    pub fn begin_publishing(&mut self) {
+        if !std::mem::replace(&mut self.has_news, true) {
+            self.send_buses();
+        }
+    }
+
+    fn send_buses(&self) {
+        for bus in &self.buses {
             self.send(ToController::Join(bus.clone()));
         }
     }
 
     pub fn publish(&mut self, steps: &[Step]) {
+        if steps.iter().any(|step| !step.before.is_empty()) {
+            self.begin_publishing();
+        }
         for step in steps {
             self.latest_steps.insert(step.clone());
         }
@@ -161,8 +183,8 @@ impl ControllerHandle {
         self.input = Some(input);
 
         self.send(ToController::Publish(self.latest_steps.iter().cloned().collect()));
-        for bus in &self.buses {
-            self.send(ToController::Join(bus.clone()));
+        if self.has_news {
+            self.send_buses();
         }
         Ok(())
     }

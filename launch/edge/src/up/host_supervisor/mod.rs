@@ -37,6 +37,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const READING_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Both intervals are this many times as long while the nodes have nothing to do.
+const QUIET_SLOWDOWN: u32 = 10;
+
 /// The first reading comes early, because it tells the launcher the free capacity of this host.
 const FIRST_READING_DELAY: Duration = Duration::from_millis(200);
 
@@ -106,9 +109,10 @@ impl HostSupervisor {
     pub fn run(mut self, requests: &Receiver<Request>) {
         (self.emit)(HostEvent::Hello(self.manager.abilities().clone()));
 
-        let mut next_poll = Instant::now();
-        let mut next_reading = Instant::now() + FIRST_READING_DELAY;
+        let mut polled_at = Instant::now();
+        let mut read_at = Instant::now() + FIRST_READING_DELAY - READING_INTERVAL;
         loop {
+            let next_poll = polled_at + POLL_INTERVAL * self.slowdown();
             select! {
                 recv(requests) -> request => match request {
                     Ok(request) => self.handle_request(request),
@@ -123,17 +127,25 @@ impl HostSupervisor {
             }
 
             let now = Instant::now();
-            if now >= next_poll {
-                next_poll = now + POLL_INTERVAL;
-                self.poll();
+            let slowdown = self.slowdown();
+            if now >= polled_at + POLL_INTERVAL * slowdown {
+                polled_at = now;
+                self.poll(slowdown);
             }
-            if now >= next_reading {
-                next_reading = now + READING_INTERVAL;
+            if now >= read_at + READING_INTERVAL * slowdown {
+                read_at = now;
                 self.take_reading();
             }
             self.apply_manager_actions();
         }
         self.shut_down();
+    }
+
+    fn slowdown(&self) -> u32 {
+        // A launcher on another host is sent the nodes' logs as they grow.
+        let is_local = self.config.timeout.is_none();
+        let is_quiet = is_local && self.pending_ends.is_empty() && self.manager.is_quiet();
+        if is_quiet { QUIET_SLOWDOWN } else { 1 }
     }
 
     fn handle_request(&mut self, request: Request) {
@@ -178,7 +190,11 @@ impl HostSupervisor {
         // children inherit that.
         let (process, gate) =
             NodeProcess::start(start, &self.config, self.socket.path(), &self.event_sender)?;
-        self.manager.admit(&start.node, process.pid, demand);
+        if start.is_guest {
+            self.manager.admit_as_guest(&start.node, process.pid, demand);
+        } else {
+            self.manager.admit(&start.node, process.pid, demand);
+        }
         drop(gate);
 
         self.processes.insert(start.node.clone(), process);
@@ -186,6 +202,9 @@ impl HostSupervisor {
             && let Some(bus) = &start.bus
         {
             controller.join(bus);
+            if !start.is_guest {
+                controller.begin_publishing();
+            }
         }
         Ok(())
     }
@@ -274,11 +293,12 @@ impl HostSupervisor {
         }
     }
 
-    fn poll(&mut self) {
+    /// `intervals` is how many of [`POLL_INTERVAL`] this one stands for.
+    fn poll(&mut self, intervals: u32) {
         self.release_pending_ends();
         if self.config.management != Management::Off {
             // This checks the memory use of all nodes.
-            self.manager.guard();
+            self.manager.guard_after(intervals);
         }
         self.forward_logs();
     }
@@ -299,7 +319,9 @@ impl HostSupervisor {
 
     fn take_reading(&mut self) {
         let reading = self.manager.read();
-        if let Some(controller) = &mut self.controller {
+        if let Some(controller) = &mut self.controller
+            && self.manager.needs_controller()
+        {
             controller.submit(&reading);
         }
         (self.emit)(HostEvent::Read(reading));
