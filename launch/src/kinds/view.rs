@@ -172,7 +172,7 @@ fn options(spec: &NodeSpec) -> anyhow::Result<ViewOptions> {
 fn exit_soon_after(stop: &Stop) -> std::io::Result<()> {
     let stop = stop.clone();
     let watch = move || {
-        stop.wait_or(|| false);
+        stop.rest_or(|| false);
         std::thread::sleep(SHUTDOWN_TIMEOUT);
         tracing::warn!("the viewer did not shut down in time; stopped");
         std::process::exit(0);

@@ -18,17 +18,18 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 use tidewire_bus::latency;
 
 use crate::base::control::{self, FromNode, NODE_ENV, OBEY_ROS_ENV, SIGNALLED, SOCKET_ENV, ToNode};
-use crate::base::{Counts, NodeSpec, Stop, memory, ros};
+use crate::base::report_pace::ReportPace;
+use crate::base::{Counts, NodeSpec, STOP_SIGNALS, Stop, memory, ros};
 use crate::kinds;
 
+/// How often a node's report is looked at while it changes, and at least.
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
+const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node reports faster until it is ready, since other nodes wait for that.
 const STARTING_REPORT_INTERVAL: Duration = Duration::from_millis(20);
 
 const LATENCY_INTERVAL: Duration = Duration::from_millis(500);
-
-const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Signals to the launcher and to a node within this time count as one.
 const SAME_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
@@ -85,13 +86,16 @@ fn run_connected(
         let shutdown = shutdown.clone();
         move || stop_on_own_signal(&signalled, &shutdown)
     })?;
-    let done = Stop::default();
+    let done = shutdown.reports_done.clone();
     let reporter = thread::Builder::new().name("report".into()).spawn({
         let launcher = launcher.try_clone()?;
         let counts = counts.clone();
         let done = done.clone();
         // The thread `signals` resets its flag, so the reporter needs one of its own.
         let ever_signalled = Stop::on_signals()?;
+        for signal in STOP_SIGNALS {
+            done.nudge_on(signal)?;
+        }
         move || send_reports(&launcher, &counts, &ever_signalled, &done)
     })?;
 
@@ -131,6 +135,8 @@ fn await_priority() -> anyhow::Result<()> {
 struct NodeShutdown {
     /// The flag that stops this node.
     stop: Stop,
+    /// The flag that ends the reports. A nudge has one sent at once.
+    reports_done: Stop,
     /// When the launcher announced that it is stopping the whole run.
     announced_at: Arc<OnceLock<Instant>>,
 }
@@ -141,10 +147,16 @@ fn obey_launcher(launcher: UnixStream, shutdown: &NodeShutdown, counts: &Counts)
     for message in control::messages(launcher) {
         match message {
             Ok(ToNode::Nodes(nodes)) => counts.meet(nodes),
-            Ok(ToNode::Tune(tuning)) => counts.tune(tuning),
+            Ok(ToNode::Tune(tuning)) => {
+                counts.tune(tuning);
+                shutdown.stop.nudge();
+                shutdown.reports_done.nudge();
+            }
             Ok(ToNode::Tidy) => memory::release_unused(),
             Ok(ToNode::Stopping) => {
                 shutdown.announced_at.get_or_init(Instant::now);
+                // The launcher now waits for the counts of recorders.
+                shutdown.reports_done.nudge();
             }
             // An unknown message stops the node, too.
             Ok(ToNode::Stop(_)) | Err(_) => break,
@@ -157,12 +169,13 @@ fn obey_launcher(launcher: UnixStream, shutdown: &NodeShutdown, counts: &Counts)
 /// Then a service manager has signalled every process, and the launcher keeps the order in which
 /// recorders stop last.
 fn stop_on_own_signal(signalled: &Stop, shutdown: &NodeShutdown) {
-    let NodeShutdown { stop, announced_at } = shutdown;
+    let NodeShutdown { stop, announced_at, .. } = shutdown;
     while !stop.is_set() {
-        thread::sleep(SIGNAL_POLL_INTERVAL);
+        let nudges = signalled.nudges();
         // The flag is reset, so that a later signal is judged by itself.
         let has_signal = signalled.flag().swap(false, Ordering::AcqRel);
         if !has_signal {
+            signalled.sleep(nudges, Duration::MAX);
             continue;
         }
 
@@ -194,7 +207,13 @@ fn send_reports(
 ) -> std::io::Result<()> {
     let mut has_sent_ready = false;
     let mut latencies_sent_at = Instant::now();
+    let mut pace = ReportPace::new();
+    let mut sent_at = None;
     loop {
+        let nudges = done.nudges();
+        if done.is_set() {
+            return Ok(());
+        }
         if latencies_sent_at.elapsed() >= LATENCY_INTERVAL {
             latencies_sent_at = Instant::now();
             // The next send detects a launcher that is gone.
@@ -203,25 +222,29 @@ fn send_reports(
 
         let mut report = counts.get();
         let is_ready = report.ready;
-        let was_signalled = signalled.is_set();
         // Assigning a key to any other kind of JSON value would panic.
-        if was_signalled && (report.details.is_null() || report.details.is_object()) {
+        if signalled.is_set() && (report.details.is_null() || report.details.is_object()) {
             report.details[SIGNALLED] = true.into();
         }
 
         // The report precedes `ready`, so the launcher already has the node's address.
-        control::send(launcher, &FromNode::Stats(report))?;
+        pace.observe(&report);
+        if sent_at.is_none_or(|sent_at| Instant::now() >= pace.repeat_due(sent_at)) {
+            sent_at = Some(Instant::now());
+            control::send(launcher, &FromNode::Stats(report))?;
+        }
         if is_ready && !has_sent_ready {
             has_sent_ready = true;
             control::send(launcher, &FromNode::Ready(true))?;
         }
 
-        // A signal is reported at once, since a stopping launcher waits to hear of it.
-        let sent_at = Instant::now();
-        let pause = if has_sent_ready { REPORT_INTERVAL } else { STARTING_REPORT_INTERVAL };
-        done.wait_or(|| sent_at.elapsed() >= pause || signalled.is_set() != was_signalled);
-        if done.is_set() {
-            return Ok(());
+        let pause = if has_sent_ready {
+            pace.pause(REPORT_INTERVAL, IDLE_REPORT_INTERVAL)
+        } else {
+            STARTING_REPORT_INTERVAL
+        };
+        if done.sleep(nudges, pause) {
+            pace.restart();
         }
     }
 }

@@ -80,11 +80,15 @@ impl StatusTable {
         self.clock_start = Instant::now();
     }
 
+    /// How often the status is drawn.
+    pub fn interval(&self) -> Duration {
+        if self.screen.live() { TERMINAL_INTERVAL } else { LOG_INTERVAL }
+    }
+
     /// Draws the status, if that is due.
     pub fn draw(&mut self, supervisor: &Supervisor) {
-        let interval = if self.screen.live() { TERMINAL_INTERVAL } else { LOG_INTERVAL };
         let elapsed = self.drawn_at.elapsed();
-        if self.display.quiet || elapsed < interval {
+        if self.display.quiet || elapsed < self.interval() {
             return;
         }
         self.drawn_at = Instant::now();

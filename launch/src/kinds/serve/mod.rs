@@ -187,8 +187,13 @@ fn serve(
     };
     let mqtt_outcome = match &subscription {
         Some(subscription) => subscription.run(&store, stop, poll),
-        None => {
+        // Other members of a cluster wait while this one reopens.
+        None if cluster.is_some() => {
             stop.wait_or(poll);
+            Ok(())
+        }
+        None => {
+            stop.rest_or(poll);
             Ok(())
         }
     };

@@ -283,14 +283,15 @@ fn record<D: Database>(
     let takes_snapshots = capture.snapshot.is_some();
     let snapshot_signal = SnapshotSignal::default();
     if takes_snapshots {
-        snapshot_signal.listen()?;
+        snapshot_signal.listen(stop)?;
     }
     let start_options = params.start_options(profile, counts);
     let store = database.store().clone();
     let recorder =
         Recorder::start_with_options(&participant, store, capture, types, start_options)?;
-    let mut services = if params.offers_services {
-        Some(RecorderServices::offer(&participant, takes_snapshots)?)
+    let services = if params.offers_services {
+        let pause = counts.pause().clone();
+        Some(RecorderServices::offer(&participant, takes_snapshots, recorder.handle(), pause)?)
     } else {
         None
     };
@@ -303,14 +304,17 @@ fn record<D: Database>(
     };
     reporter.provide_live(counts);
 
-    stop.wait_or(|| {
+    let poll = || {
         counts.pace(database.store());
-        if let Some(services) = &mut services {
-            services.answer(&recorder, counts.pause());
-        }
         snapshot_signal.pass_on(&recorder);
         recorder.has_ended() || database.must_reopen() || database.failure().is_some()
-    });
+    };
+    // Other members of a cluster wait while this one reopens.
+    if params.replication.is_alone() {
+        stop.rest_or(poll);
+    } else {
+        stop.wait_or(poll);
+    }
     // A snapshot may have been requested just before the end.
     snapshot_signal.pass_on(&recorder);
     let failure = database.failure();
@@ -319,8 +323,9 @@ fn record<D: Database>(
     // Whatever writes to the store ends before the cluster does, and the store ends last.
     database.stop_serving();
     let drain_timeout = if will_reopen { Duration::ZERO } else { params.drain_timeout() };
-    let stats = recorder.stop(drain_timeout)?;
+    // A snapshot that was promised after the recorder's end would never be written.
     drop(services);
+    let stats = recorder.stop(drain_timeout)?;
     let store = database.into_store();
     reporter.provide_fixed(counts, stats.clone());
 

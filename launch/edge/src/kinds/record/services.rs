@@ -1,33 +1,76 @@
 //! A recorder as the node `/rosbag2_recorder`, with the services of `ros2 bag record`.
 
+use std::thread::JoinHandle;
+use std::time::Duration;
+
 use tidewire_bus::Participant;
-use tidewire_capture::{PauseSwitch, Recorder};
+use tidewire_capture::{PauseSwitch, StatsHandle};
 use tidewire_ros::Node;
 use tidewire_ros::rosbag2::{Reply, Request, Services};
 
+use crate::base::Stop;
+
+/// A call wakes the thread, but the deadline of a reply that waits for its caller does not.
+const MAX_SLEEP: Duration = Duration::from_secs(1);
+
+/// Answers calls on a thread of its own, until it is dropped.
 pub struct RecorderServices {
     /// The recorder appears in the ROS 2 graph until this is dropped.
     _node: Node,
-    services: Services,
+    stop: Stop,
+    thread: Option<JoinHandle<()>>,
 }
 
 impl RecorderServices {
-    pub fn offer(participant: &Participant, takes_snapshots: bool) -> std::io::Result<Self> {
+    pub fn offer(
+        participant: &Participant,
+        takes_snapshots: bool,
+        recorder: StatsHandle,
+        pause: PauseSwitch,
+    ) -> std::io::Result<Self> {
         let services = Services::of_recorder(participant, takes_snapshots);
         let node = Node::start_all(participant, vec![services.node()])?;
-        Ok(Self { _node: node, services })
+        let stop = Stop::default();
+        stop.also_wake(participant.waker());
+        let thread = std::thread::Builder::new().name("services".into()).spawn({
+            let participant = participant.clone();
+            let stop = stop.clone();
+            move || answer(services, &participant, &recorder, &pause, &stop)
+        })?;
+        Ok(Self { _node: node, stop, thread: Some(thread) })
     }
+}
 
-    /// Executes and answers the calls that have arrived.
-    pub fn answer(&mut self, recorder: &Recorder, pause: &PauseSwitch) {
-        for call in self.services.take() {
-            let reply = execute(call.request, recorder, pause);
-            self.services.reply(call, reply);
+impl Drop for RecorderServices {
+    fn drop(&mut self) {
+        self.stop.set();
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
         }
     }
 }
 
-fn execute(request: Request, recorder: &Recorder, pause: &PauseSwitch) -> Reply {
+fn answer(
+    mut services: Services,
+    participant: &Participant,
+    recorder: &StatsHandle,
+    pause: &PauseSwitch,
+    stop: &Stop,
+) {
+    loop {
+        let epoch = participant.epoch();
+        if stop.is_set() {
+            return;
+        }
+        for call in services.take() {
+            let reply = execute(call.request, recorder, pause);
+            services.reply(call, reply);
+        }
+        participant.doze(epoch, MAX_SLEEP);
+    }
+}
+
+fn execute(request: Request, recorder: &StatsHandle, pause: &PauseSwitch) -> Reply {
     match request {
         Request::Pause => pause.set(true),
         Request::Resume => pause.set(false),

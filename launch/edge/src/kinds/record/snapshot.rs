@@ -7,9 +7,10 @@ use std::time::Duration;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
+use signal_hook::consts::SIGUSR1;
 use tidewire_capture::{Recorder, SnapshotOptions};
 
-use crate::base::time;
+use crate::base::{Stop, time};
 use crate::kinds::params;
 use crate::kinds::shared::retention::{Size, SizeError};
 
@@ -74,9 +75,10 @@ pub struct SnapshotSignal {
 }
 
 impl SnapshotSignal {
-    pub fn listen(&self) -> std::io::Result<()> {
-        signal_hook::flag::register(signal_hook::consts::SIGUSR1, self.is_pending.clone())?;
-        Ok(())
+    /// The signal also nudges `stop`, on which the node sleeps.
+    pub fn listen(&self, stop: &Stop) -> std::io::Result<()> {
+        signal_hook::flag::register(SIGUSR1, self.is_pending.clone())?;
+        stop.nudge_on(SIGUSR1)
     }
 
     /// Triggers a snapshot if the signal has arrived since the last call.

@@ -17,13 +17,14 @@ use tidewire_graph::RespawnPolicy;
 
 use super::SupervisedHost;
 use crate::base::neighbour::{Detector, Neighbour};
+use crate::base::report_pace::ReportPace;
 use crate::base::{Report, TopicReport};
 use crate::kinds::kind::NodeRole;
 use crate::up::logs;
 use crate::up::plan::{NodePlan, Program};
 use crate::up::protocol::End;
 
-/// A node reports several times a second. After this time without a report it counts as held up.
+/// A node counts as held up when its next report is this late.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The warning about a restart quotes this many lines of the node's log.
@@ -91,6 +92,7 @@ pub struct SupervisedNode {
     pub(super) stop_requested: Instant,
     /// When its last report arrived.
     pub(super) reported: Instant,
+    pub(super) report_pace: ReportPace,
     /// The back-off grows with this, and the respawn policy limits it.
     restarts_in_a_row: u32,
     down_since: Option<Instant>,
@@ -117,6 +119,7 @@ impl SupervisedNode {
             log_start: 0,
             stop_requested: Instant::now(),
             reported: Instant::now(),
+            report_pace: ReportPace::new(),
             restarts_in_a_row: 0,
             down_since: None,
         }
@@ -220,7 +223,7 @@ impl SupervisedNode {
 
     fn detector(&self) -> Detector {
         // A process that is held up cannot report its growing lag.
-        let silence = self.reported.elapsed();
+        let silence = self.report_pace.repeat_due(self.reported).elapsed();
         let unreported_lag_s = if silence > REPORT_TIMEOUT { silence.as_secs_f64() } else { 0.0 };
         let lag_s = match self.state {
             NodeState::Ready => self.report.lag_ms / 1e3 + unreported_lag_s,
