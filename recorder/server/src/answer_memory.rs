@@ -10,11 +10,11 @@ use parking_lot::{Mutex, MutexGuard};
 use tidewire_influxql::{Options, QueryError};
 use tidewire_query::influxql::Stopped;
 
-use crate::ServerOptions;
+/// No query waits if the limit has room for this many of the largest results.
+const AMPLE_RESULTS: usize = 16;
 
-/// The small results of all queries may take this fraction of the limit. Encoding them and reading
-/// ahead take as much again.
-const SMALL_RESULTS_FRACTION: usize = 8;
+/// A result is small up to this fraction of the limit.
+const SMALL_RESULT_FRACTION: usize = 128;
 
 /// How often a query that waits for its turn checks whether it has been cancelled.
 const CANCELLATION_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -28,12 +28,10 @@ pub struct AnswerMemory {
 }
 
 impl AnswerMemory {
-    pub fn new(options: &ServerOptions, memory_limit: u64) -> Self {
-        let max_bytes = options.max_answer_bytes;
-        let per_query =
-            usize::try_from(memory_limit).unwrap_or(usize::MAX) / options.max_queries.max(1);
-        let all_fit = max_bytes <= per_query;
-        let small_bytes = if all_fit { max_bytes } else { per_query / SMALL_RESULTS_FRACTION };
+    pub fn new(max_bytes: usize, memory_limit: u64) -> Self {
+        let limit = usize::try_from(memory_limit).unwrap_or(usize::MAX);
+        let is_ample = max_bytes <= limit / AMPLE_RESULTS;
+        let small_bytes = if is_ample { max_bytes } else { limit / SMALL_RESULT_FRACTION };
         Self { max_bytes, small_bytes, turn: Mutex::new(()) }
     }
 
@@ -87,15 +85,6 @@ mod tests {
 
     const MAX_BYTES: usize = 1000;
 
-    fn memory_of(limit: u64) -> AnswerMemory {
-        let options = ServerOptions {
-            max_answer_bytes: MAX_BYTES,
-            max_queries: 10,
-            ..ServerOptions::default()
-        };
-        AnswerMemory::new(&options, limit)
-    }
-
     /// Whether a result of this size is built. With `gives_up`, the query waits for no turn.
     fn builds(allowance: &mut Allowance<'_>, bytes: usize, gives_up: bool) -> bool {
         let options = Options { most_bytes: MAX_BYTES, ..Options::default() };
@@ -108,7 +97,7 @@ mod tests {
 
     #[test]
     fn large_results_take_turns_and_small_ones_pass() {
-        let memory = memory_of(8000);
+        let memory = AnswerMemory::new(MAX_BYTES, 12_800);
         let mut first = memory.allowance();
         assert!(builds(&mut first, MAX_BYTES, false));
         assert!(memory.turn.is_locked());
@@ -122,6 +111,7 @@ mod tests {
 
     #[test]
     fn no_query_waits_if_all_results_fit() {
-        assert!(builds(&mut memory_of(10_000).allowance(), MAX_BYTES, true));
+        let memory = AnswerMemory::new(MAX_BYTES, 16_000);
+        assert!(builds(&mut memory.allowance(), MAX_BYTES, true));
     }
 }

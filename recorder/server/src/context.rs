@@ -96,7 +96,7 @@ impl ServerContext {
             subscription_slots: Arc::new(Semaphore::new(options.max_streams)),
             foxglove_slots: Arc::new(Semaphore::new(MAX_FOXGLOVE_CLIENTS)),
             body_memory: MemoryPool::new(options.max_waiting_bytes),
-            answer_memory: AnswerMemory::new(&options, tidewire_memory::limit()),
+            answer_memory: AnswerMemory::new(options.max_answer_bytes, tidewire_memory::limit()),
             options,
             shutdown,
         })

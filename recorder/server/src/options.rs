@@ -13,6 +13,13 @@ const REQUEST_MEMORY: Share = Share::one_in(16).at_most(32 << 20);
 const WAITING_MEMORY: Share = Share::one_in(8).at_most(256 << 20);
 const ANSWER_MEMORY: Share = Share::one_in(8).at_most(512 << 20);
 
+/// Beside its result, each query holds a copy of the data that is not in files yet.
+const LIMIT_PER_QUERY: u64 = 256 << 20;
+
+fn default_max_queries() -> usize {
+    (tidewire_memory::limit() / LIMIT_PER_QUERY).clamp(3, 16) as usize
+}
+
 /// Settings of [`Server::start`](crate::Server::start). The default sizes fit the memory limit of
 /// the process.
 ///
@@ -68,7 +75,7 @@ impl Default for ServerOptions {
             max_request_bytes: REQUEST_MEMORY.bytes(),
             max_waiting_bytes: WAITING_MEMORY.bytes(),
             max_writes: 64,
-            max_queries: 16,
+            max_queries: default_max_queries(),
             max_connections: 1024,
             max_answer_rows: 10_000_000,
             max_answer_bytes: ANSWER_MEMORY.bytes(),

@@ -3,6 +3,8 @@
 //! The nodes are mostly small scripts in a [`Sandbox`]. A step is a change that the resource
 //! manager reports, as `node setting value: reason`.
 
+use tidewire_tests::{Server, memory_kib};
+
 use super::*;
 
 /// Takes 1 MiB more every 25 ms in a child of the node, and never more than 512 MiB.
@@ -147,4 +149,64 @@ fn a_node_without_a_limit_is_stopped_before_its_host_is_full() {
     assert_only_leak_restarts(&sandbox, run, "the host has only");
     assert!(read(host.join("memory.oom_control")).contains("oom_kill 0"));
     until("the host is empty", || fs::remove_dir(&host).is_ok());
+}
+
+#[test]
+fn nodes_share_the_limit_of_their_launcher() {
+    let sandbox = Sandbox::new();
+    let tell = "[sh, -c, 'echo limit $TIDEWIRE_MEMORY; sleep 600']";
+    let file = format!(
+        "nodes:\n  \
+           one: {{run: {tell}}}\n  \
+           other: {{run: {tell}}}\n  \
+           declared: {{run: {tell}, resources: {{memory: 100MiB}}}}\n"
+    );
+    sandbox.write("run.yaml", &file);
+
+    let mut command = sandbox.command("up run.yaml --json --for 0 -o run");
+    let run = sandbox.start("run", command.env("TIDEWIRE_MEMORY", "250MiB"));
+
+    // The launcher has a part too.
+    for (node, mebibytes) in [("one", 50), ("other", 50), ("declared", 100)] {
+        let log = || sandbox.read(&format!("run/logs/{node}.log"));
+        until("the node tells its limit", || log().contains("limit"));
+        assert!(log().contains(&format!("limit {}B", mebibytes << 20)), "{}", log());
+    }
+    run.interrupt();
+
+    let mut without_unit = sandbox.command("check run.yaml");
+    let refusal = CommandOutput::of(without_unit.env("TIDEWIRE_MEMORY", "512"));
+    assert!(refusal.err.contains("such as 256MiB"), "{}", refusal.err);
+}
+
+#[test]
+fn a_server_takes_a_backlog_and_recovers_within_the_limit_that_it_is_given() {
+    const LIMIT_MIB: u64 = 64;
+    const BATCHES: usize = 100;
+    const ROWS: usize = 100;
+    let sandbox = Sandbox::new();
+    let start = || {
+        let mut command = sandbox.command("serve --json -d plant --http 127.0.0.1:0");
+        Server::start(command.env("TIDEWIRE_MEMORY", format!("{LIMIT_MIB}MiB")))
+    };
+    let assert_within_limit = |server: &Server| {
+        let heap_mib = memory_kib(server.process.pid(), "RssAnon").unwrap() >> 10;
+        assert!(heap_mib < LIMIT_MIB, "{heap_mib} MiB");
+    };
+
+    // These are 100 MB, which a server without a limit would keep in memory.
+    let server = start();
+    let padding = "x".repeat(10_000);
+    for batch in 0..BATCHES {
+        let times = batch * ROWS..(batch + 1) * ROWS;
+        let lines: String = times.map(|time| format!("m v=\"{time}{padding}\" {time}\n")).collect();
+        server.write_lines(lines);
+        assert_within_limit(&server);
+    }
+
+    // It is killed when it is dropped.
+    drop(server);
+    let server = start();
+    assert_within_limit(&server);
+    assert_eq!(server.sql("SELECT count(*) FROM m"), (BATCHES * ROWS).to_string());
 }

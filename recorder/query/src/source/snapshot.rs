@@ -20,7 +20,10 @@ use super::shards::GroupConnections;
 use crate::source::{Diagnostics, ReadScope};
 
 /// Each idle reader takes memory, since it keeps what it has read of the journal.
-const MAX_IDLE_READERS: usize = 4;
+const MAX_IDLE_READERS: u64 = 4;
+
+/// A pool keeps one idle reader, and one more for each such part of the memory limit.
+const LIMIT_PER_IDLE_READER: u64 = 1 << 30;
 
 /// A reader never forgets a series, so it is closed once it knows twice as many as at first, and at
 /// least so many more.
@@ -28,6 +31,10 @@ const MAX_NEW_SERIES: usize = 100_000;
 
 /// Counting a reader's series visits all its tables, which is too slow for every query.
 const COUNT_INTERVAL: Duration = Duration::from_secs(10);
+
+fn max_idle_readers() -> usize {
+    (1 + tidewire_memory::limit() / LIMIT_PER_IDLE_READER).min(MAX_IDLE_READERS) as usize
+}
 
 /// Tells when a reader has met so many new series that most of those it knows may be gone.
 #[derive(Clone, Copy, Debug)]
@@ -211,7 +218,7 @@ impl Drop for Snapshot {
             return;
         }
         let mut idle = self.pool.idle();
-        if idle.len() < MAX_IDLE_READERS {
+        if idle.len() < max_idle_readers() {
             idle.push((reader, self.growth));
         }
     }

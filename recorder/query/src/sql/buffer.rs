@@ -1,4 +1,4 @@
-//! Buffers the first 16 MiB of a result, so that a failed query can be retried before the client
+//! Buffers the start of a result, so that a failed query can be retried before the client
 //! has seen a row.
 
 use datafusion::arrow::array::{Array, RecordBatch};
@@ -6,8 +6,9 @@ use datafusion::error::Result;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{StreamExt, stream};
+use tidewire_memory::Share;
 
-const MAX_BUFFERED_BYTES: usize = 16 << 20;
+const BUFFER_MEMORY: Share = Share::one_in(128).at_most(16 << 20);
 
 /// Returns once the result is complete or the buffer is full, or with the first error before that.
 pub(crate) async fn buffer_start(
@@ -15,7 +16,7 @@ pub(crate) async fn buffer_start(
 ) -> Result<SendableRecordBatchStream> {
     let mut buffered = Vec::new();
     let mut bytes = 0;
-    while bytes < MAX_BUFFERED_BYTES {
+    while bytes < BUFFER_MEMORY.bytes() {
         let Some(batch) = result.next().await.transpose()? else { break };
         bytes += batch_bytes(&batch);
         buffered.push(Ok(batch));

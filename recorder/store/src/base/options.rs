@@ -86,7 +86,9 @@ const MAX_BLOCK_BYTES: usize = 256 << 20;
 
 const COMMIT_MEMORY: Share = Share::one_in(64).at_most(4 << 20);
 const BACKLOG_MEMORY: Share = Share::one_in(16).at_most(64 << 20);
-const UNSEALED_MEMORY: Share = Share::one_in(6).at_most(256 << 20);
+
+/// Each running query has a copy of the data that is not in files yet.
+const UNSEALED_MEMORY: Share = Share::one_in(12).at_most(256 << 20);
 
 /// Recovery and readers hold one segment of the journal in memory at a time.
 const SEGMENT_SIZE: Share = Share::one_in(32).at_most(32 << 20);
@@ -116,7 +118,8 @@ pub struct StoreOptions {
     /// long samples.
     pub block_bytes: usize,
     /// Samples are flushed after 3 times this at the latest, and rows after 60 times. That bounds
-    /// the journal, which readers have to scan.
+    /// the journal, which readers have to scan. With [`Store::sync_every`](crate::Store::sync_every),
+    /// a steady trickle of samples waits as long as rows.
     pub block_age: Duration,
     /// Only format 1 used this. It has no effect.
     pub shard_interval: Duration,

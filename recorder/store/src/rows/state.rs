@@ -30,7 +30,7 @@ const MIN_IDLE_FLUSH_BYTES: usize = 1 << 20;
 
 /// The memtable is flushed once the journal has grown by this much since its first rows, which keep
 /// all later segments from being removed. A reader has to hold them in memory.
-const MAX_PINNED_JOURNAL: Share = Share::one_in(8).at_most(256 << 20);
+const MAX_PINNED_JOURNAL: Share = Share::one_in(16).at_most(256 << 20);
 
 /// The current version of the tables: memtables, files and metadata. Cloning it is cheap.
 #[derive(Clone, Debug, Default)]

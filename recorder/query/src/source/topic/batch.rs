@@ -15,6 +15,7 @@ use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::error::Result;
 use tidewire_idl::cdr::ColumnSink;
 use tidewire_idl::{Decimal, Sample, Value};
+use tidewire_memory::Share;
 use tidewire_store::Chunk;
 
 use super::earlier_types::EarlierType;
@@ -24,9 +25,9 @@ use crate::source::column::ColumnBuffer;
 pub(crate) use crate::source::column::SampleSelection;
 
 /// A batch ends when its payloads exceed this size, so that large images do not fill memory.
-pub(super) const MAX_BATCH_BYTES: usize = 32 << 20;
+pub(super) const BATCH_MEMORY: Share = Share::one_in(64).at_most(32 << 20);
 
-/// How much a sample counts towards [`MAX_BATCH_BYTES`] if it is read without its payload.
+/// How much a sample counts towards [`BATCH_MEMORY`] if it is read without its payload.
 pub(super) fn mean_payload_bytes(chunk: &Chunk) -> usize {
     chunk.header().payload_bytes as usize / chunk.header().count.max(1) as usize
 }

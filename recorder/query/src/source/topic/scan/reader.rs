@@ -19,7 +19,7 @@ use tidewire_store::{Chunk, Chunks, SharedLeaves, StoreError};
 
 use super::select::RowSelector;
 use crate::source::topic::batch::{
-    MAX_BATCH_BYTES, SampleSelection, TopicBatchBuilder, mean_payload_bytes,
+    BATCH_MEMORY, SampleSelection, TopicBatchBuilder, mean_payload_bytes,
 };
 use crate::source::topic::context::TopicContext;
 use crate::source::topic::earlier_types::{EarlierType, EarlierTypes};
@@ -164,7 +164,7 @@ impl<'a> TopicPartitionReader<'a> {
         let max_payload_bytes = if self.batch.has_lists() {
             usize::MAX
         } else {
-            (MAX_BATCH_BYTES - 1) / self.sink.batch_rows()
+            (BATCH_MEMORY.bytes() - 1) / self.sink.batch_rows()
         };
         if let Some(names) = names
             && let Some(leaves) = topic.snapshot.shared_leaves(chunk, &names.all, max_payload_bytes)
@@ -209,7 +209,7 @@ impl<'a> TopicPartitionReader<'a> {
             return Ok(false);
         }
         let is_full =
-            self.batch.rows() >= self.sink.batch_rows() || self.batch_bytes >= MAX_BATCH_BYTES;
+            self.batch.rows() >= self.sink.batch_rows() || self.batch_bytes >= BATCH_MEMORY.bytes();
         if is_full { self.send() } else { Ok(true) }
     }
 

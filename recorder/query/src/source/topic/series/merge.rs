@@ -24,7 +24,7 @@ use super::prefetch::PrefetchedRows;
 use super::summaries::summaries;
 use crate::source::table::IsInOneWindow;
 use crate::source::topic::batch::{
-    MAX_BATCH_BYTES, SampleSelection, TopicBatchBuilder, mean_payload_bytes,
+    BATCH_MEMORY, SampleSelection, TopicBatchBuilder, mean_payload_bytes,
 };
 use crate::source::topic::earlier_types::EarlierTypes;
 
@@ -252,7 +252,7 @@ impl<'a> MergePass<'a> {
             return None;
         }
         // With larger payloads, their size would have to end a batch.
-        let max_payload_bytes = (MAX_BATCH_BYTES - 1) / CHUNK_ROWS;
+        let max_payload_bytes = (BATCH_MEMORY.bytes() - 1) / CHUNK_ROWS;
         let mut leaves =
             topic.snapshot.leaves(chunk, self.leaf_names.as_ref()?, max_payload_bytes)?;
 
@@ -471,7 +471,7 @@ impl<'a> MergePass<'a> {
         buffer.bytes += bytes;
         // A newest-first scan cannot split a chunk, whose rows ascend.
         let is_full =
-            buffer.builder.rows() >= CHUNK_ROWS || buffer.builder_bytes >= MAX_BATCH_BYTES;
+            buffer.builder.rows() >= CHUNK_ROWS || buffer.builder_bytes >= BATCH_MEMORY.bytes();
         if is_full && !self.scan.newest_first {
             self.flush(slot, take)?;
         }
