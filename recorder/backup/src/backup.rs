@@ -157,7 +157,8 @@ impl RecordingCopier<'_> {
         let mut attempt = 1;
         loop {
             let correction = last_position(self.dir)?;
-            let scratch = tempfile::tempdir().map_err(BackupError::io(&std::env::temp_dir()))?;
+            let scratch =
+                tempfile::tempdir().map_err(BackupError::io(&tempfile::env::temp_dir()))?;
             let checkpoint =
                 Checkpoint::take_with(self.dir, scratch.path(), companions, &is_copied)?;
             let mut listed = self.list_volumes(&checkpoint, other_recorders);

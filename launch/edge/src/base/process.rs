@@ -5,7 +5,7 @@
 //! `tidewire` is started.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Once, OnceLock};
 
@@ -46,7 +46,7 @@ pub fn self_command() -> std::io::Result<Command> {
     Ok(command)
 }
 
-/// Sets up logging, the DDS backend and the file limit, on the first call only.
+/// Sets up logging, the DDS backend, the file limit and temporary files, on the first call only.
 /// Participants use `dds`, else the backend that the environment names, else Cyclone DDS if it is
 /// built in.
 pub fn prepare(verbose: u8, dds: Option<Backend>) {
@@ -55,6 +55,7 @@ pub fn prepare(verbose: u8, dds: Option<Backend>) {
         logging::install(verbose);
         choose_backend(dds);
         raise_file_limit();
+        choose_temp_dir();
     });
 }
 
@@ -77,6 +78,16 @@ fn raise_file_limit() {
     limit.current = limit.maximum;
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
         tracing::debug!(%error, "cannot raise the limit of open files");
+    }
+}
+
+/// A container with a read-only root cannot write to `/tmp`, but always has its shared memory.
+fn choose_temp_dir() {
+    let is_writable =
+        rustix::fs::access(std::env::temp_dir(), rustix::fs::Access::WRITE_OK).is_ok();
+    if !is_writable && std::env::var_os("TMPDIR").is_none() {
+        // It fails only if an embedding program has chosen a folder already.
+        let _ = tempfile::env::override_temp_dir(Path::new("/dev/shm"));
     }
 }
 

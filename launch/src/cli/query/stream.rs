@@ -118,7 +118,7 @@ fn run_query(spec: &NodeSpec, stop: &Stop, activity: &Activity, json: bool) -> a
 
 /// Removes the temporary recordings of killed processes, which no process has open.
 fn remove_stale_recordings() {
-    let Ok(entries) = std::fs::read_dir(std::env::temp_dir()) else { return };
+    let Ok(entries) = std::fs::read_dir(tempfile::env::temp_dir()) else { return };
     for entry in entries.flatten() {
         let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(TEMP_PREFIX));
         let recording = entry.path().join("recording");

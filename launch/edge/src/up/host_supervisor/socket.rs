@@ -40,7 +40,7 @@ impl ControlSocket {
 /// A folder with a short path, since a socket's path holds only 107 bytes.
 fn runtime_dir() -> PathBuf {
     let given = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
-    given.filter(|dir| dir.is_dir() && is_writable(dir)).unwrap_or_else(std::env::temp_dir)
+    given.filter(|dir| dir.is_dir() && is_writable(dir)).unwrap_or_else(tempfile::env::temp_dir)
 }
 
 fn is_writable(dir: &Path) -> bool {
