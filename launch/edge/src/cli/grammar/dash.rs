@@ -120,7 +120,7 @@ pub fn resolve<C: Commands>(
     args: &[OsString],
 ) -> anyhow::Result<(Cli<C>, Option<FileOutput>)> {
     // Most command lines have no dash, and are spared a second parse.
-    let data_dir = std::env::var_os("TIDEWIRE_DATA_DIR");
+    let data_dir = std::env::var_os(super::data_dir::VARIABLE);
     if !args.iter().chain(&data_dir).any(|word| may_hold_dash(word)) {
         return Ok((cli, None));
     }

@@ -5,6 +5,7 @@
 //! that conflicts with the option `ID`.
 
 pub mod dash;
+pub(crate) mod data_dir;
 
 use std::ffi::OsString;
 
