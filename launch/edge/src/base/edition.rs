@@ -25,7 +25,7 @@ pub const EDGE: &str = "tidewire-edge";
 pub const COMMIT: &str = env!("TIDEWIRE_COMMIT");
 
 /// The commands that both programs have.
-pub const COMMON_COMMANDS: [&str; 20] = [
+pub const COMMON_COMMANDS: [&str; 21] = [
     "up",
     "agent",
     "latency",
@@ -44,6 +44,7 @@ pub const COMMON_COMMANDS: [&str; 20] = [
     "qos",
     "idl",
     "doctor",
+    "health",
     "completion",
     "man",
 ];

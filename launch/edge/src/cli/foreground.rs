@@ -4,17 +4,25 @@
 //! the calling thread polls its report ([`Counts`]), shows the progress and enforces `--for`. An
 //! [`Activity`] is the sentence that tells the user what has started and what will end it.
 
+use std::io::IsTerminal;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
+use crate::base::health::{Answering, Problem};
+use crate::base::report_pace::ReportPace;
 use crate::base::{Activity, Counts, NodeSpec, Progress, Report, Stop, time};
 use crate::kinds;
 
 /// A node that is not ready after this time says so.
 const SLOW_START: Duration = Duration::from_secs(1);
 
-/// How often the report of the node is read, and the time limit checked.
+/// How often the report of the node is read while it changes.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How often a report is read that stays the same: in front of a user, and in a service.
+const TERMINAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
+const SERVICE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The option `--for`.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -42,34 +50,70 @@ pub fn run(
     activity: &Activity,
     watch: impl FnMut(Duration, &Report),
 ) -> anyhow::Result<()> {
-    run_with(|| kinds::run(spec, stop, counts), stop, counts, activity, watch)
+    let is_watched = std::io::stderr().is_terminal();
+    let max_pause = if is_watched { TERMINAL_POLL_INTERVAL } else { SERVICE_POLL_INTERVAL };
+    supervise(|| kinds::run(spec, stop, counts), stop, counts, activity, max_pause, watch)
 }
 
-/// Does what [`run`] does, but the node is the function `node`.
+/// Does what [`run`] does, but the node is the function `node`. It may pass more to `watch` than its
+/// report, so `watch` is called as often while that stays the same.
 pub fn run_with(
     node: impl FnOnce() -> anyhow::Result<()> + Send,
     stop: &Stop,
     counts: &Counts,
     activity: &Activity,
+    watch: impl FnMut(Duration, &Report),
+) -> anyhow::Result<()> {
+    supervise(node, stop, counts, activity, POLL_INTERVAL, watch)
+}
+
+fn supervise(
+    node: impl FnOnce() -> anyhow::Result<()> + Send,
+    stop: &Stop,
+    counts: &Counts,
+    activity: &Activity,
+    max_pause: Duration,
     mut watch: impl FnMut(Duration, &Report),
 ) -> anyhow::Result<()> {
+    let _health = Answering::with({
+        let counts = counts.clone();
+        move || Problem::of(&counts.get())
+    });
+    let has_returned = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let node = scope.spawn(node);
+        let node = scope.spawn(|| {
+            let outcome = node();
+            has_returned.store(true, Ordering::Release);
+            stop.nudge();
+            outcome
+        });
         // The clock starts when the node is ready, not while it waits for the bus.
         let mut ready_since = None;
         let spawned_at = Instant::now();
         let mut has_announced_delay = false;
 
-        while !node.is_finished() {
+        let mut pace = ReportPace::new();
+        loop {
+            let nudges = stop.nudges();
+            // A node that has panicked has not returned.
+            if has_returned.load(Ordering::Acquire) || node.is_finished() {
+                break;
+            }
             let report = counts.get();
+            pace.observe(&report);
+            let mut pause = POLL_INTERVAL;
             if report.ready {
+                pause = pace.pause(POLL_INTERVAL, max_pause);
                 if ready_since.is_none() {
                     activity.announce();
                 }
                 let since = *ready_since.get_or_insert_with(Instant::now);
                 watch(since.elapsed(), &report);
-                if !activity.limit.is_zero() && since.elapsed() >= activity.limit {
-                    stop.set();
+                if !activity.limit.is_zero() && !stop.is_set() {
+                    match activity.limit.checked_sub(since.elapsed()) {
+                        Some(time_left) => pause = pause.min(time_left),
+                        None => stop.set(),
+                    }
                 }
             } else if ready_since.is_none()
                 && !has_announced_delay
@@ -78,7 +122,9 @@ pub fn run_with(
                 has_announced_delay = true;
                 activity.announce_delay();
             }
-            std::thread::sleep(POLL_INTERVAL);
+            if stop.sleep(nudges, pause) {
+                pace.restart();
+            }
         }
         node.join().map_err(|_| anyhow::anyhow!("the node panicked"))?
     })

@@ -24,7 +24,7 @@ use self::bus::{bridge, idl, ingress, node, qos, topic, why};
 use self::commands::Commands;
 use self::launch::{agent, check, graph, latency, up};
 use self::recording::{info, record, repair, replay, verify};
-use self::tools::{completion, doctor, man};
+use self::tools::{completion, doctor, health, man};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -68,6 +68,8 @@ pub enum Command {
     Idl(idl::Command),
     /// Diagnose this machine, and suggest fixes
     Doctor(doctor::Args),
+    /// Check that the running commands work, as in a container
+    Health(health::Args),
     /// Print a script that completes commands and options in a shell
     Completion(completion::Args),
     /// Write the manual pages into a folder
@@ -95,7 +97,8 @@ impl Command {
             | Self::Info(_)
             | Self::Verify(_)
             | Self::Repair(_)
-            | Self::Doctor(_) => true,
+            | Self::Doctor(_)
+            | Self::Health(_) => true,
             Self::Qos(command) => matches!(command, qos::Command::Check(_)),
             Self::Idl(command) => matches!(command, idl::Command::Check { .. }),
             _ => false,
@@ -123,6 +126,7 @@ impl Command {
             Self::Qos(command) => qos::run(&command, json),
             Self::Idl(command) => idl::run(&command, json),
             Self::Doctor(args) => doctor::run(&args, json),
+            Self::Health(_) => health::run(json),
             Self::Completion(args) => completion::run(&args, grammar::command::<C>(), json),
             Self::Man(args) => man::run(&args, grammar::command::<C>(), json),
         }

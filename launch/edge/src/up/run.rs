@@ -5,24 +5,31 @@
 //! turns.
 
 use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use parking_lot::Mutex;
 use tidewire_graph::LOCAL;
 
 pub use super::dashboard::Dashboard;
 pub use super::display::RunDisplay;
 use super::logs;
 pub use super::outcome::Outcome;
-use super::plan::Plan;
+use super::plan::{Plan, Program};
 use super::protocol::Management;
 use super::status_table::StatusTable;
-use super::supervisor::{NodeState, Supervisor};
-use crate::base::Activity;
+use super::supervisor::{NodeState, SupervisedNode, Supervisor};
+use crate::base::health::{Answering, Problem};
+use crate::base::{Activity, owner};
 
 // The length of one turn of the supervisor. Between turns, it checks which nodes are ready.
 const STARTING_TURN: Duration = Duration::from_millis(20);
 const RUNNING_TURN: Duration = Duration::from_millis(50);
+
+/// While all nodes are up, only the status and the dashboards need a turn.
+const STEADY_TURN: Duration = Duration::from_secs(1);
 
 /// The error for a node that fails to start quotes this many lines of its log.
 const QUOTED_LOG_LINES: usize = 12;
@@ -35,7 +42,13 @@ pub fn run(
     activity: &Activity,
     display: RunDisplay,
 ) -> anyhow::Result<Outcome> {
+    owner::hand_over_at_exit(possible_paths(&plan));
     create_local_recording_dirs(&plan)?;
+    let problem = Arc::new(Mutex::new(Some(Problem::NotReady)));
+    let _health = Answering::with({
+        let problem = problem.clone();
+        move || *problem.lock()
+    });
     if !display.links_first {
         activity.announce();
     }
@@ -45,6 +58,7 @@ pub fn run(
         supervisor: Supervisor::new(plan, management)?,
         table: StatusTable::new(display, activity.limit),
         is_interrupted: false,
+        problem,
     };
     let launched_at = Instant::now();
     run.is_interrupted = run.supervisor.await_hosts()?;
@@ -76,6 +90,28 @@ pub fn run(
     Ok(Outcome::collect(&mut run.supervisor, lasted, &ended_early))
 }
 
+/// The run's folder, and those parameters of built-in nodes that may be paths.
+fn possible_paths(plan: &Plan) -> Vec<&Path> {
+    let mut paths = vec![plan.folders.output.as_path()];
+    for node in &plan.nodes {
+        if let Program::Builtin(spec) = &node.program
+            && let Some(params) = spec.params.as_object()
+        {
+            paths.extend(params.values().filter_map(|value| value.as_str()).map(Path::new));
+        }
+    }
+    paths
+}
+
+fn problem_of(node: &SupervisedNode) -> Option<Problem> {
+    match node.state {
+        // A program that sends no reports is ready all the same.
+        NodeState::Ready if node.report.ready => Problem::of(&node.report),
+        NodeState::Ready | NodeState::Done => None,
+        _ => Some(Problem::NodeDown),
+    }
+}
+
 fn create_local_recording_dirs(plan: &Plan) -> anyhow::Result<()> {
     for node in plan.nodes.iter().filter(|node| node.hosts == [LOCAL]) {
         if let Some(dir) = &node.recording {
@@ -91,6 +127,8 @@ struct ActiveRun {
     table: StatusTable,
     /// The user has asked to stop, so all further waits are skipped.
     is_interrupted: bool,
+    /// What health checks are told.
+    problem: Arc<Mutex<Option<Problem>>>,
 }
 
 impl ActiveRun {
@@ -121,7 +159,13 @@ impl ActiveRun {
     fn supervise(&mut self, began_at: Instant, limit: Duration) {
         let has_time_left = || limit.is_zero() || began_at.elapsed() < limit;
         while !self.is_interrupted && has_time_left() && !self.supervisor.sources_have_ended() {
-            self.is_interrupted = self.supervisor.turn(RUNNING_TURN);
+            *self.problem.lock() = self.supervisor.nodes.iter().find_map(problem_of);
+            let mut turn = if self.supervisor.all_up() { STEADY_TURN } else { RUNNING_TURN };
+            turn = turn.min(self.table.interval());
+            if !limit.is_zero() {
+                turn = turn.min(limit.saturating_sub(began_at.elapsed()));
+            }
+            self.is_interrupted = self.supervisor.turn(turn);
             self.table.draw(&self.supervisor);
         }
     }

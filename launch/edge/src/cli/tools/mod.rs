@@ -2,4 +2,5 @@
 
 pub mod completion;
 pub mod doctor;
+pub mod health;
 pub mod man;
