@@ -2,12 +2,13 @@
 # groups.sh adds further replica groups.
 #
 # When the disk of a pod fails, including that of tidewire-0:
+#   kubectl delete pod --selector job-name=tidewire-begin   # it holds on to the first disk of tidewire-0
 #   kubectl delete pvc data-tidewire-0 --wait=false
 #   kubectl delete pod tidewire-0
 # The pod restarts with an empty disk, replaces the lost recorder and copies all rows and tokens from the others.
 #
 # Add or revoke a token in any one pod. The change is replicated:
-#   kubectl exec tidewire-0 -- tidewire token add telegraf -d /data/recording --write
+#   kubectl exec tidewire-0 -- tidewire token add telegraf --write
 apiVersion: v1
 kind: Service
 metadata:
@@ -90,6 +91,9 @@ spec:
             # Fails if the pod cannot write, which includes a lost quorum. To query then, address a pod by its own name.
             httpGet: {path: /health, port: http}
             timeoutSeconds: 5
+          lifecycle:
+            # The Service sends requests to a pod for a moment after it was told to stop.
+            preStop: {exec: {command: [sleep, "5"]}}
           resources:
             requests: {cpu: 500m, memory: 1Gi}
           securityContext:
