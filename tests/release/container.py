@@ -7,6 +7,7 @@ Scheduling, Services and storage classes are Kubernetes' part, and are not check
 
 import json
 import os
+import random
 import re
 import shutil
 import subprocess
@@ -18,17 +19,20 @@ from typing import Any
 
 import yaml  # type: ignore[import-untyped]
 
-from engine import Container, Engine
+from engine import SMALL_MEBIBYTES, Container, Engine, memory_cgroup
 from image import run
+from package import check_upgrade
 from recorders import DAY_NS, Api, CheckError, expect, logs_on_failure, say, until
 
 MANIFESTS = Path(__file__).parents[2] / "deploy/kubernetes"
 SECRETS = {("tidewire", "cluster"): "of the release check"}
+BACKLOG_ROWS = 4_000_000
+BATCH_ROWS = 5000
 
 
 def add_token(container: Container) -> str:
     """A token, created as in the guide."""
-    command = "tidewire token add telegraf -d /data/recording --read --write --json"
+    command = "tidewire token add telegraf --read --write --json"
     return str(json.loads(container.execute(*command.split()))["token"])
 
 
@@ -116,17 +120,39 @@ class Pods:
             self.running.pop(name).stop()
 
 
-def check_container(engine: Engine) -> None:
-    """The image alone, on a new volume, which starts as a copy of the image's folder."""
+def write_backlog(api: Api) -> None:
+    """Writes rows of ten signals, which take more than the container's memory. The server may ask for a pause."""
+    signals = [",".join(f"s{signal}={random.random():.5f}" for signal in range(10)) for _ in range(BATCH_ROWS)]
+    for first in range(0, BACKLOG_ROWS, BATCH_ROWS):
+        lines = "".join(f"press,unit=u{row % 200} {signals[row]} {first + row}\n" for row in range(BATCH_ROWS))
+        until("the server takes a batch", partial(api.call, "/write?db=tidewire&precision=ms", lines))
+
+
+def expect_backlog(container: Container) -> None:
+    """Queries without `-d`, since the image names the recording."""
+    count = container.execute("tidewire", "query", "--format", "csv", "SELECT count(*) FROM press").split()[-1]
+    expect(int(count) == BACKLOG_ROWS, f"{count} of {BACKLOG_ROWS} rows are stored")
+
+
+def check_container(engine: Engine, cgroup: Path) -> None:
+    """The image alone with little memory, on a new volume, which starts as a copy of the image's folder."""
     say("one container")
     path, volume = engine.config["VOLUME"], engine.work / "volume"
     run("cp", "-a", f"{engine.root}{path}", volume)
-    container = engine.start("alone", (volume, path), [], {}, int(engine.config["USER"]))
-    api = Api(container.address, 8080)
-    until("the container is ready", partial(api.call, "/health"))
-    api.token = add_token(container)
+    start = partial(engine.start, "alone", (volume, path), [], {}, int(engine.config["USER"]), cgroup)
+    container = start()
+    container.await_health()
+    api = Api(container.address, 8080, add_token(container))
     until("it accepts the token", partial(api.write, 0, None))
     api.expect_batches(1)
+
+    say("it takes a backlog, is killed, and recovers")
+    write_backlog(api)
+    container.kill()
+    container = start()
+    container.await_health()
+    expect_backlog(container)
+    container.execute("tidewire", "backup", "--repository", f"{path}/backups")
     container.stop()
 
 
@@ -168,7 +194,9 @@ def main(image: Path, work: Path) -> None:
     """Runs all checks."""
     with logs_on_failure(work):
         engine = Engine(image, work)
-        check_container(engine)
+        check_upgrade(engine.root, "tidewire", ["tidewire-record", "tidewire-serve"])
+        with memory_cgroup(SMALL_MEBIBYTES) as cgroup:
+            check_container(engine, cgroup)
         check_growth(engine)
         check_two_groups(engine)
 

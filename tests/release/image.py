@@ -89,6 +89,8 @@ def build(containerfile: Path, context: Path, cache: Path, image: Path) -> None:
                 config[instruction] = rest
             case "ENTRYPOINT" | "CMD", _:
                 config[instruction] = json.loads(rest)
+            case "HEALTHCHECK", _:
+                config[instruction] = json.loads(rest.partition("CMD ")[2])
             case _:
                 raise CheckError(f"this check cannot run: {line}")
     (image / "config.json").write_text(json.dumps(config))
