@@ -8,7 +8,6 @@ use std::sync::Once;
 use std::time::Duration;
 
 use rustix::mm::{MlockAllFlags, mlockall};
-#[cfg(target_env = "gnu")]
 use tidewire_memory::Share;
 use tidewire_resources::host::Abilities;
 use tidewire_table::part::Cache;
@@ -20,12 +19,12 @@ const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const MIN_RETURNED_BYTES: usize = 8 << 20;
 
 /// A larger allocation is mapped by itself, and so goes back to the system when it is freed.
-#[cfg(target_env = "gnu")]
-const MMAP_THRESHOLD: Share = Share::one_in(128).at_most(32 << 20);
+const MMAP_THRESHOLD_BYTES: usize = 32 << 20;
+const MMAP_THRESHOLD: Share = Share::one_in(128).at_most(MMAP_THRESHOLD_BYTES);
 
 /// The free memory that the allocator may keep at the end of each arena.
-#[cfg(target_env = "gnu")]
-const TRIM_THRESHOLD: Share = Share::one_in(32).at_most(128 << 20);
+const TRIM_THRESHOLD_BYTES: usize = 128 << 20;
+const TRIM_THRESHOLD: Share = Share::one_in(32).at_most(TRIM_THRESHOLD_BYTES);
 
 /// Limits the allocator's arenas, so that query threads share freed memory. By default glibc keeps
 /// eight arenas per core, and each keeps what its largest result took.
@@ -33,23 +32,36 @@ const TRIM_THRESHOLD: Share = Share::one_in(32).at_most(128 << 20);
 /// Also raises the thresholds for returning memory, as far as the limit of the process allows.
 /// Batches of rows are a few MB large and short-lived: unmapping and mapping them each time costs a
 /// recorder a tenth of its CPU time.
-#[cfg(target_env = "gnu")]
 pub fn configure_allocator() {
-    let cores = std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2));
-    let settings = [
-        (libc::M_ARENA_MAX, cores),
-        (libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD.bytes()),
-        (libc::M_TRIM_THRESHOLD, TRIM_THRESHOLD.bytes()),
-    ];
-    for (parameter, value) in settings {
-        let value = value.try_into().unwrap_or(libc::c_int::MAX);
-        // SAFETY: `mallopt` sets a parameter, before any other thread exists.
-        unsafe { libc::mallopt(parameter, value) };
+    #[cfg(target_env = "gnu")]
+    {
+        let cores = std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2));
+        set_parameter(libc::M_ARENA_MAX, cores);
     }
+    set_thresholds(MMAP_THRESHOLD.bytes(), TRIM_THRESHOLD.bytes());
+}
+
+#[cfg(target_env = "gnu")]
+fn set_thresholds(mmap_bytes: usize, trim_bytes: usize) {
+    set_parameter(libc::M_MMAP_THRESHOLD, mmap_bytes);
+    set_parameter(libc::M_TRIM_THRESHOLD, trim_bytes);
 }
 
 #[cfg(not(target_env = "gnu"))]
-pub fn configure_allocator() {}
+fn set_thresholds(_mmap_bytes: usize, _trim_bytes: usize) {}
+
+#[cfg(target_env = "gnu")]
+fn set_parameter(parameter: libc::c_int, value: usize) {
+    // SAFETY: `mallopt` sets a parameter under the allocator's own lock.
+    unsafe { libc::mallopt(parameter, value.try_into().unwrap_or(libc::c_int::MAX)) };
+}
+
+/// Lets the allocator keep freed memory as it does without a limit. That is faster, and is safe for
+/// a node with a `memory` of its own: the launcher has it [release](release_unused) the memory near
+/// that limit, and the kernel's limit is wider.
+pub fn leave_trimming_to_launcher() {
+    set_thresholds(MMAP_THRESHOLD_BYTES, TRIM_THRESHOLD_BYTES);
+}
 
 /// Returns the memory that writers and the allocator have cached to the system.
 pub fn release_unused() {

@@ -54,6 +54,9 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     if spec.resources.deadline.is_some() {
         memory::lock_pages();
     }
+    if spec.resources.memory.is_some() {
+        memory::leave_trimming_to_launcher();
+    }
 
     let signalled = Stop::on_signals()?;
     let counts = Counts::default();
