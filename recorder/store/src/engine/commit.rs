@@ -23,7 +23,7 @@ use super::state::EngineState;
 use crate::base::{JOURNAL, Refusal, StoreOptions, activity};
 use crate::catalog;
 use crate::files::{self, LogFile};
-use crate::journal::queue::{CommitBatch, SpareBuffer};
+use crate::journal::queue::{CommitBatch, MARK, SpareBuffer};
 use crate::journal::segment::HEADER;
 use crate::journal::write::JournalWriter;
 use crate::recovery::RecoveredJournal;
@@ -222,7 +222,7 @@ impl Committer {
         }
 
         let has_records = !group.batch.bytes.is_empty();
-        group.batch.complete(self.written_seq);
+        group.batch.complete(self.durable_seq);
         let records = group.batch.records();
         while let Err((path, error)) = self.write(group, &records) {
             let is_closing = self.refuse_writes(path, &error);
@@ -319,6 +319,10 @@ impl Committer {
         if records.is_empty() && !has_to_sync {
             return Ok(());
         }
+
+        // The commits that share a sync share a mark.
+        let mark_bytes = if self.journal.is_synced() { 0 } else { MARK.min(records.len()) };
+        let records = &records[mark_bytes..];
 
         let began = Instant::now();
         let bytes = self.journal.unsynced_bytes() + records.len();

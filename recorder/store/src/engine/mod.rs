@@ -36,6 +36,7 @@ mod state;
 pub mod stats;
 mod sync_listeners;
 mod threads;
+mod trickle;
 mod write;
 
 use std::path::PathBuf;

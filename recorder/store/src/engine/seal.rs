@@ -14,13 +14,15 @@ use std::time::{Duration, Instant};
 
 use super::shared::Shared;
 use super::state::EngineState;
+use super::trickle::TrickleWatch;
 use crate::base::{Refusal, StoreError, Work};
 use crate::recovery::coverage::unacknowledged_marker;
 use crate::samples::{EncodedCut, Sealed};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// Samples are flushed after this many times `block_age`.
+/// Samples are flushed after this many times `block_age`, and a trickle of them as late as rows are.
 const MAX_AGE_FACTOR: u32 = 3;
+const TRICKLE_AGE_FACTOR: u32 = 60;
 
 /// The age of the buffered samples is checked four times per `block_age`, within these bounds.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -41,11 +43,19 @@ pub struct Sealer {
     /// When the rate of samples was last checked, and the seq then.
     rate_checked_at: Instant,
     rate_checked_seq: u64,
+    trickle: TrickleWatch,
 }
 
 impl Sealer {
     pub fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, unannounced_bytes: 0, rate_checked_at: Instant::now(), rate_checked_seq: 0 }
+        let now = Instant::now();
+        Self {
+            shared,
+            unannounced_bytes: 0,
+            rate_checked_at: now,
+            rate_checked_seq: 0,
+            trickle: TrickleWatch::new(now),
+        }
     }
 
     pub fn run(mut self) {
@@ -77,7 +87,8 @@ impl Sealer {
                 if state.closing && !is_requested && state.samples.first_seq().is_none() {
                     return None;
                 }
-                let max_age = block_age * MAX_AGE_FACTOR;
+                let is_late = self.trickle.may_flush_late(&state, block_age);
+                let max_age = block_age * if is_late { TRICKLE_AGE_FACTOR } else { MAX_AGE_FACTOR };
                 let is_due = state.samples.is_cut_due(shared.max_sample_bytes(), max_age);
                 if state.closing || is_requested || is_due {
                     state.cut_samples();
@@ -88,6 +99,7 @@ impl Sealer {
                 shared.wake_encoders.notify_all();
             }
             if let Some(cut) = state.samples.take_encoded_cut() {
+                self.trickle.note_flush();
                 return Some(cut);
             }
 

@@ -1,7 +1,7 @@
 //! Assigns the journal's sequence numbers (*seqs*), and collects records for the next group commit.
 //!
 //! Writers push records under the engine's lock. The commit thread takes them as one
-//! [`CommitBatch`], and writes it behind a *mark*, a record that says which seqs were written
+//! [`CommitBatch`], and writes it behind a *mark*, a record that says which seqs were on disk
 //! before. Under heavy load a batch of samples may *bypass* the journal: the seal thread then
 //! writes it straight to a sample file.
 
@@ -49,11 +49,11 @@ impl CommitBatch {
         self.bytes.len() + self.shared_bytes
     }
 
-    /// Adds the checksums of samples, and the mark with `written`, the last seq in the journal. A
-    /// batch that bypasses the journal needs neither.
-    pub fn complete(&mut self, written: u64) {
+    /// Adds the checksums of samples, and the mark with `durable`, the last seq on disk. A batch
+    /// that bypasses the journal needs neither.
+    pub fn complete(&mut self, durable: u64) {
         if !self.bytes.is_empty() {
-            self.bytes[..MARK].copy_from_slice(&mark(written));
+            self.bytes[..MARK].copy_from_slice(&mark(durable));
             add_sample_checksums(&mut self.bytes);
         }
     }

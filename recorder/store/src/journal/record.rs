@@ -102,7 +102,7 @@ pub enum Record<'a> {
         seq: u64,
         batch: &'a [u8],
     },
-    /// A mark begins every group commit. All seqs up to `durable` were written before that commit.
+    /// A mark begins the first group commit after a sync. All seqs up to `durable` were on disk then.
     Mark {
         durable: u64,
     },

@@ -4,16 +4,21 @@
 //! first record. It is removed once all its records are in data files.
 
 use std::collections::VecDeque;
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustix::fs::{FallocateFlags, fallocate};
 use tidewire_log::CommitWriter;
 use tidewire_log::files::if_exists;
 use tidewire_log::sync::MAX_UNSYNCED_BYTES;
 
 use super::segment::{self, JOURNAL_MAGIC, SegmentFile};
 use crate::files::Files;
+
+/// Space for a trickle of commits is allocated this far ahead.
+const ALLOCATION_BYTES: u64 = 1 << 20;
 
 /// The writing end of the journal. Only the commit thread uses it.
 pub struct JournalWriter {
@@ -24,6 +29,8 @@ pub struct JournalWriter {
     segment_bytes: u64,
     /// The last segment, unless the next commit has to create a new one.
     open: Option<CommitWriter>,
+    /// The offset up to which the open segment has space allocated.
+    allocated_until: u64,
     /// All segments, the oldest first.
     segments: VecDeque<SegmentFile>,
     /// The records since the last sync. If the next one fails, they have to be written again.
@@ -49,6 +56,7 @@ impl JournalWriter {
             fsync,
             segment_bytes,
             open: None,
+            allocated_until: 0,
             segments: segments.into(),
             unsynced: Vec::new(),
             first_unsynced_seq: 0,
@@ -89,8 +97,22 @@ impl JournalWriter {
             self.unsynced.clear();
         } else {
             self.unsynced.extend_from_slice(batch);
+            self.allocate_ahead();
         }
         Ok(())
+    }
+
+    /// Spares the next syncs the file system's records of free blocks, which are two fifths of what
+    /// ext4 adds to each. The length of the file stays, and a failure costs only that saving.
+    fn allocate_ahead(&mut self) {
+        let len = self.open_bytes();
+        if len < self.allocated_until {
+            return;
+        }
+        self.allocated_until = len + ALLOCATION_BYTES;
+        if let Ok(file) = File::options().write(true).open(self.last_path()) {
+            let _ = fallocate(file, FallocateFlags::KEEP_SIZE, len, ALLOCATION_BYTES);
+        }
     }
 
     /// Writes the unsynced records and `batch` to a new segment. That is synced at once, so that a
@@ -105,6 +127,7 @@ impl JournalWriter {
             .and_then(|open| open.commit(&*self.files, records, self.fsync));
         self.open = Some(committed.map_err(|error| (path.clone(), error))?);
         self.segments.push_back(SegmentFile { first_seq, path });
+        self.allocated_until = 0;
         self.unsynced.clear();
         Ok(())
     }
