@@ -11,7 +11,7 @@ FEATURES := $(if $(filter no,$(CYCLONE)),--no-default-features)
 # Build scripts run the IDL compiler, which would otherwise be optimised for them.
 CLIPPY := cargo clippy --locked --profile demo --all-targets --config profile.demo.package.tidewire-idl.opt-level=0
 
-.PHONY: help demo build edge package wheel release-check test test-edge fuzz oracle differential soak day lint advisories manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
+.PHONY: help demo build edge package wheel release-check test test-edge fuzz oracle differential power-cuts soak day lint advisories manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
 
 help: ## show this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -45,6 +45,9 @@ oracle: setup-build setup-test ## compare the recorder with its reference model 
 differential: build setup-test ## compare generated SQL with DuckDB for FOR seconds, on fresh seeds (SEED=N repeats a run)
 	@$(TIDEWIRE_VENV)/bin/python tests/differential/run.py $(TIDEWIRE) --seconds $(FOR) --seed $(or $(SEED),$(shell date +%s))
 
+power-cuts: build setup-test ## cut the power of simulated disks CUTS times, 500 by default, on fresh seeds; needs root (SEED=N repeats a run)
+	@$(TIDEWIRE_VENV)/bin/python tests/power/run.py $(TIDEWIRE) --cuts $(or $(CUTS),500) --seed $(or $(SEED),$(shell date +%s))
+
 soak: setup-build ## run the bus for FOR seconds while its processes are killed, stopped and restarted (SEED=N repeats a run)
 	@cargo run --locked --profile demo -p tidewire-soak -- --for $(FOR) $(if $(SEED),--seed $(SEED))
 
@@ -58,6 +61,7 @@ lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences,
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/scripts
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/differential
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/guides
+	$(TIDEWIRE_VENV)/bin/mypy --strict tests/power
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../edge/src/kinds/*.py ../bench/src/python/*.py ../../examples/*/*.py
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict ../bench/src/sql/*.py
 	$(TIDEWIRE_VENV)/bin/kubernetes-validate --strict --quiet deploy/kubernetes/*.yaml

@@ -258,6 +258,9 @@ test)
   command -v stress-ng >/dev/null || install_packages stress-ng
   command -v ssh >/dev/null || install_packages openssh-client
   unpack sshd openssh-server libwrap0
+  # The test of power cuts makes file systems with them.
+  [[ -x /usr/sbin/mkfs.ext4 ]] || install_packages e2fsprogs
+  [[ -x /usr/sbin/mkfs.xfs ]] || install_packages xfsprogs
   # An MQTT broker, its clients, and an independent publisher of Sparkplug B.
   unpack mosquitto mosquitto libcjson1 libdlt2 libwrap0
   unpack mosquitto_sub mosquitto-clients libcjson1 libmosquitto1
