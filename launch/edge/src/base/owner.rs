@@ -110,12 +110,10 @@ impl Entry {
 impl Handover {
     fn run(mut self, place: &Path) -> io::Result<()> {
         // The command may also have created the folders that lead to the place.
-        let mut top = place;
-        while let Some(parent) = top.parent()
-            && Entry::open(CWD, parent).is_ok_and(|folder| self.is_new_of_root(&folder))
-        {
-            top = parent;
-        }
+        let created = place.ancestors().take_while(|path| {
+            Entry::open(CWD, *path).is_ok_and(|entry| self.is_new_of_root(&entry))
+        });
+        let top = created.last().unwrap_or(place);
         let (Some(parent), Some(name)) = (top.parent(), top.file_name()) else { return Ok(()) };
         // A path that has become unreachable, such as that of a pipe, holds nothing to hand over.
         let Ok(folder) = Entry::open(CWD, parent) else { return Ok(()) };
