@@ -29,9 +29,12 @@ use crate::{
 /// How often the logs are trimmed and the status is taken.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long live samples are held at the start, until the recording has all that was written before
-/// them.
+/// How long live samples are held after the last topic was found, until the recording has all that
+/// was written before them.
 const BACKFILL_OVERLAP: Duration = Duration::from_secs(2);
+
+/// Topics that are found later than this after the start no longer put the backfill off.
+const BACKFILL_DISCOVERY_TIME: Duration = Duration::from_secs(8);
 
 /// How long shutdown waits for samples in flight, in both directions.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -271,6 +274,7 @@ impl MainLoop {
         has_failed: impl Fn() -> bool,
     ) -> Result<Ending, Error> {
         let begun = Instant::now();
+        let mut overlap_begun = begun;
         let mut discovery = DiscoveryTimer::default();
         loop {
             // The epoch is read first, so that whatever happens during the turn prevents the sleep.
@@ -281,7 +285,7 @@ impl MainLoop {
             if let Some(interface) = self.bus.participant.take_missed_interface() {
                 return Ok(Ending::MissedInterface(interface));
             }
-            let is_backfill_due = past.is_some() && begun.elapsed() > BACKFILL_OVERLAP;
+            let is_backfill_due = past.is_some() && overlap_begun.elapsed() > BACKFILL_OVERLAP;
             if is_backfill_due && let Some(past) = past.take() {
                 self.intake.backfill(past, stop)?;
                 // After an interrupted backfill the held samples must not get ahead of the gap.
@@ -291,7 +295,12 @@ impl MainLoop {
             self.connect()?;
             if discovery.poll(&self.bus.participant) {
                 let topics = self.bus.participant.topics();
+                let known_topics = self.intake.topic_count();
                 self.intake.discover(&self.bus, &topics);
+                let has_found_topics = self.intake.topic_count() > known_topics;
+                if has_found_topics && begun.elapsed() < BACKFILL_DISCOVERY_TIME {
+                    overlap_begun = Instant::now();
+                }
                 self.outlets.note_readers(&topics);
             }
 

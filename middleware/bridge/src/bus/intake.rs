@@ -141,6 +141,11 @@ impl Intake {
         self.unlist_gone_writers();
     }
 
+    /// How many topics have had a writer in this run.
+    pub fn topic_count(&self) -> usize {
+        self.sources.len()
+    }
+
     /// Removes those writers from the lists of this site's feeds that have left, or have moved to
     /// another feed.
     fn unlist_gone_writers(&mut self) {
