@@ -195,9 +195,10 @@ class Disk:
                 cached.clear()
 
     def _apply_survivors(self, cached: list[LogEntry], dice: random.Random) -> None:
-        piece_bytes = self._cache.piece_bytes
         with self._remains.open("r+b") as file:
             for write in cached:
+                # ext4 cannot be mounted if its superblock, in the first page, is torn. That is no fault of a program.
+                piece_bytes = PAGE_BYTES if write.offset < PAGE_BYTES else self._cache.piece_bytes
                 for start in range(0, len(write.data), piece_bytes):
                     if dice.random() < self._cache.chance_to_survive:
                         os.pwrite(file.fileno(), write.data[start : start + piece_bytes], write.offset + start)
