@@ -41,7 +41,7 @@ pub enum BusError {
     #[error(transparent)]
     Shm(#[from] ShmError),
     /// An interface name or address that this host does not have.
-    #[error("no network interface `{0}` on this host; the interfaces are: {1}")]
+    #[error("no network interface `{0}` on this host has an address; the interfaces are: {1}")]
     Interface(String, String),
     /// A peer that is not a valid address.
     #[error("`{0}` is not a peer address: write an IPv4 address such as 192.168.1.7")]

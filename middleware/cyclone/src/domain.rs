@@ -7,16 +7,20 @@
 use std::ffi::{CStr, CString, c_void};
 use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
 
 use cyclors::{
     DDS_LC_ERROR, DDS_LC_FATAL, DDS_RETCODE_PRECONDITION_NOT_MET, dds_entity_t, dds_log_data_t,
 };
+use parking_lot::Mutex;
 use tidewire_transport::dds::{DdsError, DdsOptions, DiscoveryRange};
 use tidewire_transport::rtps;
 
 use crate::config::{config_xml, is_local};
 use crate::error::{CycloneError, check};
 use crate::security::{self, SecurityFault};
+
+const UNREACHABLE_REPORT_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// A domain of Cyclone's, with its threads and sockets, for one participant.
 pub(crate) struct CycloneDomain {
@@ -108,7 +112,31 @@ unsafe extern "C" fn forward_log(_argument: *mut c_void, data: *const dds_log_da
     }
     // An error during one of our calls becomes part of that call's result instead.
     let is_captured = security::capture(message);
-    if !is_captured {
-        tracing::error!("Cyclone DDS: {message}");
+    if is_captured {
+        return;
+    }
+    match unreachable_address(message) {
+        Some(address) => report_unreachable(address),
+        None => tracing::error!("Cyclone DDS: {message}"),
+    }
+}
+
+/// The address in Cyclone's message about a datagram that it could not send.
+fn unreachable_address(message: &str) -> Option<&str> {
+    let (_, rest) = message.split_once("ddsi_udp_conn_write to udp/")?;
+    rest.split(' ').next()
+}
+
+/// A link that is down, or an address that has changed, fails several datagrams a second. A log of
+/// them all would wear out a flash card.
+fn report_unreachable(address: &str) {
+    static REPORTED_AT: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut reported_at = REPORTED_AT.lock();
+    if reported_at.is_none_or(|at| at.elapsed() >= UNREACHABLE_REPORT_INTERVAL) {
+        *reported_at = Some(Instant::now());
+        tracing::warn!(
+            "DDS cannot send to {address}: an interface is down, has another address now, or has \
+             no route there (this is logged once an hour)"
+        );
     }
 }

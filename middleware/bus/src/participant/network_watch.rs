@@ -154,11 +154,8 @@ fn await_missed(reach: &Reach, news: &OwnedFd, stop: &OwnedFd) -> Option<Interfa
         // What the news say does not matter, since the interfaces are listed afterwards.
         while rustix::io::read(news, &mut [0; 1]).is_ok() {}
         let mut candidates = reach.new_interfaces();
-        let listener = match listen(reach, &candidates) {
-            Ok(listener) => listener,
-            // With no means to listen, replacing the participant is the safe side.
-            Err(_) => return candidates.pop(),
-        };
+        // With no means to listen, replacing the participant is the safe side.
+        let Ok(listener) = listen(reach, &candidates) else { return candidates.pop() };
 
         loop {
             let mut sources =
