@@ -10,19 +10,20 @@ use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustix::fs::{
     AtFlags, CWD, Dir, FileType, Gid, Mode, OFlags, Statx, StatxFlags, Uid, chownat, openat, statx,
 };
-use rustix::time::{ClockId, clock_gettime};
+use rustix::time::{ClockId, Timespec, clock_gettime};
 
 use super::output;
 
 static PLACES: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
-/// The second in which the command began. Some file systems have no finer times.
-static BEGAN: OnceLock<i64> = OnceLock::new();
+/// When the command began, on the clock that gives files their times.
+static BEGAN: OnceLock<Timespec> = OnceLock::new();
 
 /// Hands over what root creates from now on at or below these paths. Words that turn out to be no
 /// paths do no harm.
@@ -34,10 +35,21 @@ pub(crate) fn hand_over_at_exit(places: impl IntoIterator<Item = impl Into<PathB
         // Commands also end by `exit`, as on Ctrl-C or a closed pipe.
         // SAFETY: the handler is a function of this program, and has no preconditions.
         unsafe { libc::atexit(hand_over_places) };
-        // Files get their times from this clock.
-        clock_gettime(ClockId::RealtimeCoarse).tv_sec
+        next_tick()
     });
     PLACES.lock().extend(places.into_iter().map(Into::into));
+}
+
+/// Waits a few milliseconds at most, for a time that no existing file has.
+fn next_tick() -> Timespec {
+    let before = clock_gettime(ClockId::RealtimeCoarse);
+    loop {
+        let now = clock_gettime(ClockId::RealtimeCoarse);
+        if now != before {
+            return now;
+        }
+        std::thread::sleep(Duration::from_micros(500));
+    }
 }
 
 /// The words of a command line that may be paths, also within `-dDIR`, `--dir=DIR` and `DIR=30d`.
@@ -68,7 +80,7 @@ extern "C" fn hand_over_places() {
 }
 
 struct Handover {
-    began: i64,
+    began: Timespec,
     has_changed: bool,
 }
 
@@ -97,9 +109,12 @@ impl Entry {
     }
 
     /// The time of the last change stands in where a file system does not note births.
-    fn birth_second(&self) -> i64 {
+    fn is_born_since(&self, time: Timespec) -> bool {
         let has_birth = self.status.stx_mask & StatxFlags::BTIME.bits() != 0;
-        if has_birth { self.status.stx_btime.tv_sec } else { self.status.stx_ctime.tv_sec }
+        let birth = if has_birth { self.status.stx_btime } else { self.status.stx_ctime };
+        // Some file systems have only whole seconds.
+        let is_late_in_second = birth.tv_nsec == 0 || i64::from(birth.tv_nsec) >= time.tv_nsec;
+        birth.tv_sec > time.tv_sec || (birth.tv_sec == time.tv_sec && is_late_in_second)
     }
 
     fn open_for_reading(&self) -> io::Result<OwnedFd> {
@@ -128,7 +143,7 @@ impl Handover {
     fn is_new_of_root(&self, entry: &Entry) -> bool {
         // A second link could make a file from elsewhere appear here.
         let is_only_here = entry.is_folder() || entry.status.stx_nlink == 1;
-        entry.is_of_root() && is_only_here && entry.birth_second() >= self.began
+        entry.is_of_root() && is_only_here && entry.is_born_since(self.began)
     }
 
     fn visit(&mut self, folder: &Entry, name: &OsStr) -> io::Result<()> {
@@ -190,10 +205,10 @@ mod tests {
         symlink(path("pointed-at"), path("home/pointer")).unwrap();
         std::fs::hard_link(path("linked"), path("home/link")).unwrap();
 
-        Handover { began: i64::MAX, has_changed: false }.run(&path("home")).unwrap();
+        Handover { began: next_tick(), has_changed: false }.run(&path("home")).unwrap();
         assert_eq!(owner("home/file"), 0);
 
-        Handover { began: 0, has_changed: false }.run(&path("home")).unwrap();
+        Handover { began: Timespec::default(), has_changed: false }.run(&path("home")).unwrap();
         assert_eq!(["home/file", "pointed-at", "linked"].map(owner), [NOBODY, 0, 0]);
     }
 }
