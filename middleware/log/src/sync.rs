@@ -53,9 +53,13 @@ pub fn read_interval() -> Result<Duration, InvalidInterval> {
     parse_interval(&env::var(INTERVAL_VARIABLE).unwrap_or_default())
 }
 
-fn parse_interval(text: &str) -> Result<Duration, InvalidInterval> {
+/// Parses a value of [`INTERVAL_VARIABLE`].
+pub fn parse_interval(text: &str) -> Result<Duration, InvalidInterval> {
     if text.is_empty() {
         return Ok(DEFAULT_INTERVAL);
+    }
+    if text == "0" {
+        return Ok(Duration::ZERO);
     }
     match parse_duration(text) {
         Some(interval) if interval <= MAX_INTERVAL => Ok(interval),

@@ -10,7 +10,7 @@ mod queues;
 
 pub use limit::{
     InvalidLimit, LIMIT_VARIABLE, MIN_LIMIT_BYTES, Share, available, given_limit, imposed_limit,
-    limit,
+    limit, parse_limit,
 };
 pub use queues::{Charge, budget, free, set_budget, take_peak, used, wait_for_backlog};
 

@@ -60,13 +60,20 @@ impl LimitSources {
 /// # Errors
 /// It is not a size, or is too small.
 pub fn given_limit() -> Result<Option<u64>, InvalidLimit> {
-    let text = std::env::var(LIMIT_VARIABLE).unwrap_or_default();
+    parse_limit(&std::env::var(LIMIT_VARIABLE).unwrap_or_default())
+}
+
+/// Parses a value of [`LIMIT_VARIABLE`].
+///
+/// # Errors
+/// It is not a size, or is too small.
+pub fn parse_limit(text: &str) -> Result<Option<u64>, InvalidLimit> {
     if text.is_empty() {
         return Ok(None);
     }
-    match parse_size(&text) {
+    match parse_size(text) {
         Some(bytes) if bytes >= MIN_LIMIT_BYTES => Ok(Some(bytes)),
-        _ => Err(InvalidLimit(text)),
+        _ => Err(InvalidLimit(text.to_owned())),
     }
 }
 

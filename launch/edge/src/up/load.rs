@@ -9,6 +9,8 @@ use std::path::Path;
 use tidewire_graph::{
     Command, Deployment, Graph, GraphError, Host, LOCAL, Node, Options, Problem, Reach,
 };
+use tidewire_log::sync::{INTERVAL_VARIABLE, parse_interval};
+use tidewire_memory::{LIMIT_VARIABLE, parse_limit};
 use tidewire_resources::host::{Abilities, Finding};
 
 use super::{demand, host_supervisor, plan, ros};
@@ -30,6 +32,7 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
 
     let mut problems: Vec<Problem> = deployment.hosts.iter().filter_map(check_agent_key).collect();
     for node in &deployment.graph.nodes {
+        problems.extend(check_settings(node));
         match &node.command {
             Command::Builtin { kind, .. } if kinds::find(kind).is_none() => {
                 let what = format!("`{EDGE}` lacks the node kind `{kind}`");
@@ -53,6 +56,19 @@ fn check_agent_key(host: &Host) -> Option<Problem> {
     let Err(error) = tidewire_agent::Key::read(key) else { return None };
     let remedy = "copy the agent's key with `scp -p`; paths are relative to the launch file";
     Some(Problem { span: host.origin.clone(), what: error.to_string(), remedy: remedy.to_owned() })
+}
+
+/// Checks the variables of a node's `env` with which Tidewire would refuse to start.
+fn check_settings(node: &Node) -> impl Iterator<Item = Problem> {
+    node.env.iter().filter_map(|(name, value)| {
+        let remedy = match name.as_str() {
+            INTERVAL_VARIABLE => parse_interval(value).err()?.to_string(),
+            LIMIT_VARIABLE => parse_limit(value).err()?.to_string(),
+            _ => return None,
+        };
+        let what = format!("the `env` of `{}` is invalid", node.name);
+        Some(Problem { span: node.origin.clone(), what, remedy })
+    })
 }
 
 /// Checks what the types of a built-in node's keys cannot express, such as the contents of
