@@ -5,6 +5,7 @@ use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{
@@ -63,6 +64,48 @@ fn a_launch_is_unhealthy_once_a_node_has_failed() {
     await_problem(up.pid(), &json!("node_down"));
     up.signal(libc::SIGINT);
     until("the launch has ended", || up.ended());
+}
+
+fn only_child_of(pid: i32) -> i32 {
+    let mut children = String::new();
+    for thread in std::fs::read_dir(format!("/proc/{pid}/task")).unwrap() {
+        children += &std::fs::read_to_string(thread.unwrap().path().join("children")).unwrap();
+    }
+    children.trim().parse().unwrap()
+}
+
+#[test]
+fn a_node_of_a_launch_that_hangs_is_reported() {
+    let dir = scratch();
+    let file = dir.path().join("robot.yaml");
+    let launch =
+        json!({"version": 1, "domain": free_domain(), "nodes": {"recorder": {"kind": "record"}}});
+    std::fs::write(&file, launch.to_string()).unwrap();
+    let run = dir.path().join("run");
+    let up = Child::spawn(&mut tidewire(&["up", text(&file), "--for", "0", "-o", text(&run)]));
+    await_problem(up.pid(), &Value::Null);
+
+    let recorder = only_child_of(up.pid());
+    let signal = |signal| kill_process(Pid::from_raw(recorder).unwrap(), signal).unwrap();
+    signal(Signal::STOP);
+    await_problem(recorder, &json!("no_answer"));
+    signal(Signal::CONT);
+    await_problem(recorder, &Value::Null);
+}
+
+#[test]
+fn a_launch_file_with_a_wrong_setting_does_not_pass_the_check() {
+    let dir = scratch();
+    let file = dir.path().join("robot.yaml");
+    for (name, value) in [("TIDEWIRE_SYNC_INTERVAL", "60s"), ("TIDEWIRE_MEMORY", "lots")] {
+        let recorder = json!({"kind": "record", "env": {name: value}});
+        let launch = json!({"version": 1, "nodes": {"recorder": recorder}});
+        std::fs::write(&file, launch.to_string()).unwrap();
+
+        let output = cli(&["check", text(&file)]).fails(1);
+        let said = output.out + &output.err;
+        assert!(said.contains(&format!("{name} is `{value}`")), "{said}");
+    }
 }
 
 /// Imports one row into the recording `dir`, from a file in `scratch`.

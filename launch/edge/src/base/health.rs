@@ -13,8 +13,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::Report;
-use super::control;
+use super::{Counts, Report, control};
 
 /// A command that takes longer to answer counts as hanging.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,6 +57,12 @@ pub(crate) struct Health {
 pub(crate) struct Answering(());
 
 impl Answering {
+    /// Answers with the state of the node that this process runs.
+    pub(crate) fn for_node(counts: &Counts) -> Self {
+        let counts = counts.clone();
+        Self::with(move || Problem::of(&counts.get()))
+    }
+
     pub(crate) fn with(check: impl Fn() -> Option<Problem> + Send + 'static) -> Self {
         static LISTEN: Once = Once::new();
         *CHECK.lock() = Some(Box::new(check));

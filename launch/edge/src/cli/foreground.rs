@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
-use crate::base::health::{Answering, Problem};
+use crate::base::health::Answering;
 use crate::base::report_pace::ReportPace;
 use crate::base::{Activity, Counts, NodeSpec, Progress, Report, Stop, time};
 use crate::kinds;
@@ -75,10 +75,7 @@ fn supervise(
     max_pause: Duration,
     mut watch: impl FnMut(Duration, &Report),
 ) -> anyhow::Result<()> {
-    let _health = Answering::with({
-        let counts = counts.clone();
-        move || Problem::of(&counts.get())
-    });
+    let _health = Answering::for_node(counts);
     let has_returned = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let node = scope.spawn(|| {

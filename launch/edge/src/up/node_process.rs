@@ -18,6 +18,7 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 use tidewire_bus::latency;
 
 use crate::base::control::{self, FromNode, NODE_ENV, OBEY_ROS_ENV, SIGNALLED, SOCKET_ENV, ToNode};
+use crate::base::health::Answering;
 use crate::base::report_pace::ReportPace;
 use crate::base::{Counts, NodeSpec, STOP_SIGNALS, Stop, memory, ros};
 use crate::kinds;
@@ -60,6 +61,8 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
 
     let signalled = Stop::on_signals()?;
     let counts = Counts::default();
+    // The launcher cannot tell a node that hangs from one that has nothing to report.
+    let _health = Answering::for_node(&counts);
     let Some(path) = std::env::var_os(SOCKET_ENV) else {
         return kinds::run(&spec, &signalled, &counts);
     };
