@@ -83,6 +83,7 @@ guides! {
     replay,
     resources,
     retention,
+    robot,
     ros_in_rerun,
     ros_network,
     rules,
