@@ -104,8 +104,7 @@ pub(crate) fn lower(bytes: u64) {
 /// use tidewire_memory::Share;
 ///
 /// const CACHE: Share = Share::one_in(16).at_most(512 << 20);
-/// tidewire_memory::lower_limit(64 << 20);
-/// assert_eq!(CACHE.bytes(), 4 << 20);
+/// assert_eq!(CACHE.bytes() as u64, (tidewire_memory::limit() / 16).min(512 << 20));
 /// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Share {

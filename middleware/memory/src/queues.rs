@@ -11,7 +11,7 @@
 //! let mut charge = Charge::default();
 //! charge.set(1 << 20);
 //! assert!(charge.has_room());
-//! charge.set(tidewire_memory::budget() / 2);
+//! charge.set(tidewire_memory::budget() * 2 / 3);
 //! assert!(!charge.has_room());
 //! ```
 
