@@ -36,7 +36,7 @@ struct Budget {
     limit: AtomicUsize,
     used: AtomicUsize,
     peak: AtomicUsize,
-    /// Whoever waits for `backlog_began` checks `peak` under this lock.
+    /// A thread that waits for `backlog_began` checks `peak` under this lock.
     backlog_lock: Mutex<()>,
     backlog_began: Condvar,
 }

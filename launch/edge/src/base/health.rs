@@ -99,7 +99,7 @@ fn listen() -> io::Result<()> {
                 continue;
             };
             let problem = CHECK.lock().as_ref().map_or(Some(Problem::NotReady), |check| check());
-            // Whoever has asked may be gone by now.
+            // The client may have disconnected by now.
             let _ = control::send(&stream, &Health { pid, problem });
         }
     };

@@ -17,7 +17,7 @@ const INTERRUPTED_EXIT_CODE: i32 = 130;
 /// The signals that end a process in order.
 pub const STOP_SIGNALS: [i32; 3] = [SIGINT, SIGTERM, SIGHUP];
 
-/// How often a condition is checked that somebody waits for.
+/// How often a waiting thread checks its condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How often a condition is checked that may not hold for months.

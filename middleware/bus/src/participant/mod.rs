@@ -402,7 +402,7 @@ impl Participant {
     /// Another participant with the settings of this one, on the interfaces that the host has now.
     ///
     /// # Errors
-    /// As for [`Builder::build`].
+    /// It fails for the same reasons as [`Builder::build`].
     #[doc(hidden)]
     pub fn rejoin(&self) -> Result<Self, BusError> {
         match self.core.network.get() {

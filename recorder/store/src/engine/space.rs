@@ -1,7 +1,7 @@
 //! Keeps the disk's reserve of free space, which the index and compaction need, and so do a bridge
 //! and buffers on the same disk.
 //!
-//! No thread watches the disk. Whoever is about to write, or asks whether that is possible, has the
+//! No thread watches the disk. A writer, or a caller that asks whether writes are possible, has the
 //! space checked if the last check is old.
 
 use std::time::{Duration, Instant};

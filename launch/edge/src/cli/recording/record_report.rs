@@ -13,7 +13,7 @@ use crate::base::{Progress, Report, output};
 use crate::kinds::record::Params;
 
 /// A recorder that has found no writer for this long says where it looks.
-const PATIENCE: Duration = Duration::from_secs(10);
+const NO_WRITER_DELAY: Duration = Duration::from_secs(10);
 
 /// Compares each report with the ones before, and tells the user what has changed.
 pub struct RecorderMonitor<'a> {
@@ -59,7 +59,7 @@ impl<'a> RecorderMonitor<'a> {
         if let Some(text) = self.snapshots.next(&report.details, &self.params.dir) {
             self.notify(&text);
         }
-        if elapsed >= PATIENCE
+        if elapsed >= NO_WRITER_DELAY
             && !self.has_told_where_it_looks
             && let Some(hint) = where_it_looked(report)
         {
