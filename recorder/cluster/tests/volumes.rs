@@ -22,6 +22,9 @@ const ROWS: usize = 100;
 const LINES: [&str; 3] = ["a", "b", "c"];
 const VOLUME_END: i64 = 1000;
 
+/// How often a recorder tries to fetch the volumes that it lacks.
+const RECONCILE_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
+
 /// Recorders with short logs. A stopped one is `None`.
 struct Group {
     root: TempDir,
@@ -335,6 +338,36 @@ fn a_query_from_before_a_correction_reads_no_copy_that_has_had_it() {
         assert!(error.to_string().contains("since the query began"), "{error}");
     }
     group.assert_lines("kiln", &LINES);
+}
+
+/// It would differ from the other copies in a comparison that this recorder has yet to apply.
+#[test]
+fn a_recorder_keeps_no_copy_that_is_ahead_of_it() {
+    let (mut group, holders) = Group::with_volume(3, 1);
+    let [holder, heir, third] = [0, 1, 2].map(|offset| (holders[0] + offset) % 3);
+    group.stop_node(holder);
+    let volume = group.node(heir).store.volumes()[0].volume.id;
+    let [from, to] = [holder, heir].map(|index| group.addresses[index].to_string());
+    let moving = PlacementChange::Move { volume, from, to };
+    until("the volume is to move", || {
+        group.services(heir).placement.change_placement(moving.clone()).is_ok()
+    });
+
+    let scrap = TableName::new("scrap");
+    let [lagging, current] = [heir, third].map(|index| group.node(index).store.clone());
+    lagging.between_deletions(|| {
+        // If the heir leads, the result stays open although the statement is committed.
+        let _ = current.drop_table(&scrap);
+        group.start_node(holder);
+        until("the holder has applied it", || {
+            !group.node(holder).store.catalog().tables.contains(&scrap)
+        });
+        std::thread::sleep(3 * RECONCILE_INTERVAL);
+        assert_eq!(group.holders(), [holder]);
+    });
+
+    group.until("the volume has moved", |group| group.holders() == [heir]);
+    group.assert_lines("oven", &LINES);
 }
 
 #[test]

@@ -42,6 +42,8 @@ enum ReconcileError {
          --tier, too"
     )]
     NeedsTier,
+    #[error("this recorder has not caught up with a leader")]
+    Lagging,
     #[error("{address} does not report its volumes")]
     SilentReplica { address: String },
     #[error("{0}")]
@@ -171,6 +173,11 @@ fn obtain(
         Ok(files) => {
             check_space(store, state)?;
             check_space_for_tiered(store, &files)?;
+            // The peer may be ahead by a deletion, and its copy would then differ from the others
+            // at this recorder's entry. Once that is applied here, the count has changed.
+            if !recorder.await_leader_log() {
+                return Err(ReconcileError::Lagging);
+            }
             store.restore_volume(id, &files, change_count)?;
             return Ok(());
         }
