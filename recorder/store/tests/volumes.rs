@@ -15,9 +15,12 @@ use parking_lot::{Mutex, RwLock};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
-use tidewire_store::replication::{Change, IdempotencyKey, Replicator, Samples, WriteOutcome};
+use tidewire_store::replication::{
+    Change, ExpiryOrder, IdempotencyKey, Replicator, Samples, WriteOutcome,
+};
+use tidewire_store::tables::{Retention, Rule};
 use tidewire_store::volumes::{RemoteFile, RemoteFiles};
-use tidewire_store::{Scan, Store, StoreError, StoreReader, TableName};
+use tidewire_store::{Kind, Rollup, Scan, Store, StoreError, StoreReader, TableName, Value};
 
 use crate::common::{
     ALL, HOUR, Model, count_samples, fast, fill, read, sample, vibration_payload, vibration_topic,
@@ -360,6 +363,35 @@ fn everything_is_read_once_wherever_it_is() {
         group.assert_matches_model(&format!("round {round}: {what}"));
     }
     assert!(offloads > 3, "too little happened");
+}
+
+/// The keeper of a volume removes expired rows once its own builder has rolled them up.
+#[test]
+fn windows_that_a_peer_has_built_stand_for_the_rows_that_it_may_have_removed() {
+    let mut group = Group::new(2);
+    let source = TableName::new("t1");
+    let lagging = group.store(0);
+    let rules = vec![Rule { tables: "t1".into(), age: Duration::from_secs(86_400) }];
+    let retention = Retention { rules: rules.clone(), ..Retention::default() };
+    lagging.configure_rollups(&[("t1".into(), HOUR)], Some(retention)).unwrap();
+    group.write(&mut StdRng::seed_from_u64(1), 500, 0..=9);
+    lagging.mark_sources().unwrap();
+    group.begin_volume(10);
+    until("the volume's files", || (0..2).all(|replica| group.can_serve(replica, VOLUME_ID_STEP)));
+    assert!(lagging.offload_volume(VOLUME_ID_STEP).unwrap());
+    lagging.apply_expiry(ExpiryOrder { time: lagging.now(), rules });
+
+    let mut batch = lagging.batch();
+    let windows = batch.rows(&Rollup::new("t1", HOUR).table(&source));
+    let series = windows.series([("host", "h1")]);
+    let count = windows.column("count_v", Kind::Integer);
+    windows.set(count, Value::Integer(7));
+    windows.end(series, 3 * HOUR);
+    lagging.apply_rows(&lagging.pack(batch).unwrap().unwrap()).unwrap();
+
+    let coverage = lagging.tables().coverage(&source).unwrap().remove(0);
+    assert_eq!(coverage.kept, (3 * HOUR..4 * HOUR).into());
+    assert_eq!(coverage.pending, coverage.kept);
 }
 
 #[test]

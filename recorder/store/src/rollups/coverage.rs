@@ -176,13 +176,29 @@ impl Tables {
             let built = if !self.whole.tables.contains(&table) {
                 Ranges::default()
             } else if let Some(rollup) = progress {
-                Ranges::from(rollup.from..rollup.until).inward(every)
+                let by_others = self.built_by_others(&table, rollup, &marks);
+                marks.dirty = marks.dirty.union(&by_others);
+                Ranges::from(rollup.from..rollup.until).inward(every).union(&by_others)
             } else {
                 Ranges::all()
             };
             coverages.push(Coverage::from_marks(table, every, progress, &built, marks));
         }
         Ok(coverages)
+    }
+
+    /// The stored windows of expired rows that lie beyond this recorder's own progress.
+    ///
+    /// In a cluster, the recorder that keeps a volume removes its rows once it has rolled them up.
+    /// The windows come through the log, however far behind this recorder's own builder is.
+    fn built_by_others(&self, table: &TableName, rollup: &Rollup, marks: &Marks) -> Ranges {
+        let ahead = Ranges::from(rollup.until.max(rollup.from)..i64::MAX);
+        let Some(times) = marks.expired.outward(rollup.every).within(&ahead).hull() else {
+            return Ranges::default();
+        };
+        // A volume that cannot be read fails only the queries that ask for its times.
+        let stored = self.windows(table, rollup.every, times).unwrap_or_default();
+        window_ranges(&stored, rollup.every)
     }
 }
 
