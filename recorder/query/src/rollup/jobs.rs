@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use tidewire_influxql::SourceError;
 use tidewire_memory::Share as MemoryShare;
@@ -21,6 +22,10 @@ use crate::source::{LazyCatalog, OpenStore, TableId};
 
 /// A batch is written once it has this many rows.
 const BATCH_ROWS: usize = 1 << 14;
+
+/// An attempt begins no further job after this time. A long one would seldom pass between two
+/// deletions.
+const MAX_ATTEMPT_TIME: Duration = Duration::from_millis(500);
 
 /// How often in a row an attempt is repeated, before the remaining jobs are left to the next run.
 const MAX_RETRIES: usize = 20;
@@ -77,13 +82,14 @@ impl JobRunner<'_> {
         Ok(rows_written)
     }
 
-    /// Runs jobs until one of them has filled a batch.
+    /// Runs jobs until they have filled a batch or used up the time.
     fn attempt(
         &mut self,
         jobs: &[BuildJob],
         writer: &mut RollupWriter<'_>,
     ) -> Result<AttemptResult, StoreError> {
         let store = &*self.open.store;
+        let began = Instant::now();
         let mut batch = store.batch();
         let tables = store.between_deletions(|| store.tables());
         // IMPORTANT: after the snapshot, so that the map is as new as all its rows.
@@ -101,9 +107,15 @@ impl JobRunner<'_> {
                 Ok(None) => return Ok(AttemptResult::Repeat),
                 // Overwriting cannot clear a value, so such windows are deleted and built anew.
                 Ok(Some(diff)) if !diff.stale.is_empty() => {
+                    // The deletion outdates this attempt, so the earlier jobs are written first.
+                    let keeps_earlier = finished > 0 && writer.write(&mut batch)?;
                     let target = self.rollup.table(source);
                     store.with_series_numbers(|| remove_stale(store, &target, diff.stale))?;
-                    return Ok(AttemptResult::Repeat);
+                    return Ok(if keeps_earlier {
+                        AttemptResult::Finished(finished)
+                    } else {
+                        AttemptResult::Repeat
+                    });
                 }
                 Ok(Some(diff)) => {
                     outcome.inexact = outcome.inexact.union(&diff.inexact.into_iter().collect());
@@ -114,7 +126,8 @@ impl JobRunner<'_> {
                 }
             }
             finished += 1;
-            if writer.rows_written > 0 || self.stopping.load(Ordering::Relaxed) {
+            let is_enough = writer.rows_written > 0 || began.elapsed() >= MAX_ATTEMPT_TIME;
+            if is_enough || self.stopping.load(Ordering::Relaxed) {
                 break;
             }
         }
