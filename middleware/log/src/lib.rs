@@ -33,4 +33,4 @@ mod zero_fill;
 pub use frame::{Frame, Framing, Layout, PREFIX_BYTES, Scanner, TornWrite};
 pub use lock::{FolderLock, LockError};
 pub use segment::{CommitWriter, Segments, append, append_with, truncate};
-pub use zero_fill::{ZERO_FILL_BYTES, is_torn_gap, write_over_zeros};
+pub use zero_fill::{ZERO_FILL_BYTES, has_unwritten_sector, is_torn_gap, write_over_zeros};

@@ -35,14 +35,17 @@ pub fn write_over_zeros(file: &File, len: u64, bytes: &[u8]) -> io::Result<()> {
 /// Whether the invalid bytes between two valid frames of a segment are what a power cut has left of
 /// a write over zeros. Nothing after them was synced then.
 pub fn is_torn_gap(segment: &[u8], gap: Range<usize>) -> bool {
-    if segment.len() - gap.start > ZERO_FILL_BYTES {
-        return false;
-    }
-    let first_sector_end = (gap.start + 1).next_multiple_of(SECTOR_BYTES);
-    (first_sector_end..=gap.end).step_by(SECTOR_BYTES).any(|sector_end| {
-        let start = gap.start.max(sector_end - SECTOR_BYTES);
-        segment[start..sector_end].iter().all(|byte| *byte == 0)
-    })
+    segment.len() - gap.start <= ZERO_FILL_BYTES
+        && has_unwritten_sector(&segment[gap.clone()], gap.start as u64)
+}
+
+/// Whether the bytes at an offset of a file are zeros in all that they have of some sector, up to its
+/// end.
+pub fn has_unwritten_sector(bytes: &[u8], offset: u64) -> bool {
+    let first_len = SECTOR_BYTES - (offset % SECTOR_BYTES as u64) as usize;
+    let Some((first, later)) = bytes.split_at_checked(first_len) else { return false };
+    let mut sectors = [first].into_iter().chain(later.chunks_exact(SECTOR_BYTES));
+    sectors.any(|sector| sector.iter().all(|byte| *byte == 0))
 }
 
 #[cfg(test)]

@@ -4,11 +4,13 @@
 //! first record. The catalog has the same format with other magic bytes.
 //!
 //! Invalid bytes at the end of the last segment are a *torn* write, which is normal after a crash.
-//! Invalid bytes before valid records are *damage*.
+//! So is a hole after its last mark: a power cut may keep a later sector of what was not synced, and
+//! lose an earlier one. Other invalid bytes before valid records are *damage*.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use tidewire_log::{Frame, Framing, Scanner, Segments};
+use tidewire_log::{Frame, Framing, Scanner, Segments, has_unwritten_sector};
 
 use super::record::{Record, Step, put_at, resync, step, u32_at, u64_at};
 use crate::base::StoreError;
@@ -167,6 +169,26 @@ pub fn walk<'a>(
     from: usize,
     last_seq: u64,
     next_follows: Option<u64>,
+    each: impl FnMut(u64, Record<'a>),
+) -> Walk {
+    walk_piece(bytes, 0, from, last_seq, next_follows, each)
+}
+
+/// Calls `each` like [`walk`] with every valid record of a segment, even with those that do not count.
+pub fn for_each_record<'a>(bytes: &'a [u8], mut each: impl FnMut(u64, Record<'a>)) {
+    for frame in Scanner::new(SegmentFraming(bytes), HEADER) {
+        each(frame.offset as u64, frame.record);
+    }
+}
+
+/// Walks like [`walk`] through `bytes` that begin at `piece_offset` in their segment. All other
+/// offsets are those in the piece.
+pub fn walk_piece<'a>(
+    bytes: &'a [u8],
+    piece_offset: u64,
+    from: usize,
+    last_seq: u64,
+    next_follows: Option<u64>,
     mut each: impl FnMut(u64, Record<'a>),
 ) -> Walk {
     let mut walk = Walk { last_seq, end: from as u64, ..Walk::default() };
@@ -174,6 +196,14 @@ pub fn walk<'a>(
     while let Some(Frame { offset, skipped, record }) = scanner.next() {
         let seq = record.seq();
         if skipped > 0 {
+            // Only the journal's records have seqs, and only the journal has marks.
+            let is_in_last_journal_segment = seq.is_some() && next_follows.is_none();
+            if is_in_last_journal_segment
+                && is_torn_hole(bytes, piece_offset, offset - skipped..offset)
+            {
+                break;
+            }
+
             // The first record after the damage tells which seqs were written before it.
             let last_written = match record {
                 Record::Mark { durable } => durable,
@@ -209,6 +239,13 @@ pub fn walk<'a>(
         None => walk.torn = bytes.len() as u64 - walk.end,
     }
     walk
+}
+
+/// Whether a gap lacks a sector, and no later mark says that it has been synced.
+fn is_torn_hole(piece: &[u8], piece_offset: u64, gap: Range<usize>) -> bool {
+    let mut later = Scanner::new(SegmentFraming(piece), gap.end);
+    has_unwritten_sector(&piece[gap.clone()], piece_offset + gap.start as u64)
+        && !later.any(|frame| matches!(frame.record, Record::Mark { .. }))
 }
 
 #[cfg(test)]
@@ -291,6 +328,25 @@ mod tests {
             assert_eq!(walk.damage.len(), 1);
             assert_eq!(walk.damage[0].offset, offset as u64);
             assert!(walk.damage[0].what.contains("1 samples are lost"), "{:?}", walk.damage);
+        }
+    }
+
+    #[test]
+    fn a_sector_that_a_power_cut_has_lost_ends_the_journal_unless_it_was_synced() {
+        const SECTOR: usize = 512;
+        let (mut bytes, offsets) = segment(8);
+        bytes[offsets[4]..SECTOR].fill(0);
+
+        let (found, torn) = seqs(&bytes, None);
+        assert_eq!(found, [1, 2, 3, 4]);
+        assert_eq!((torn.end, torn.damage), (offsets[4] as u64, vec![]));
+        let piece = &bytes[offsets[1]..];
+        assert_eq!(walk_piece(piece, offsets[1] as u64, 0, 1, None, |_, _| {}).last_seq, 4);
+
+        let marked = [&bytes[..], &mark(8)].concat();
+        for (found, synced) in [seqs(&bytes, Some(8)), seqs(&marked, None)] {
+            assert_eq!(found, [1, 2, 3, 4, 6, 7, 8]);
+            assert_eq!(synced.damage.len(), 1);
         }
     }
 

@@ -19,7 +19,7 @@ use crate::base::{JOURNAL, Problem, StoreError, StoreOptions};
 use crate::catalog::{self, Catalog};
 use crate::index::{FileKind, Index, Listing, Rollup, TierAccess, Volumes};
 use crate::journal::record::Record;
-use crate::journal::segment::{self, HEADER, SegmentFile, SegmentHeader};
+use crate::journal::segment::{self, SegmentFile, SegmentHeader};
 use crate::rows::{Borrowed, Parts, TableState};
 use crate::samples::{DeferredFiles, SampleBuffers, SampleFile};
 use crate::v1::{WatermarkCache, highest_watermark, last_series};
@@ -151,7 +151,7 @@ fn scan_sample_files(
 fn last_journalled_series(segments: &[StoredSegment]) -> Result<Option<u32>, StoreError> {
     let mut last = None;
     for segment in segments {
-        segment::walk(&segment.bytes()?, HEADER, 0, None, |_, record| {
+        segment::for_each_record(&segment.bytes()?, |_, record| {
             if let Record::Sample { head, .. } = record {
                 last = last.max(Some(head.series));
             }

@@ -127,7 +127,7 @@ impl Repair<'_> {
 fn neighbouring_times(segment: &Segment, gap_offset: u64) -> impl Iterator<Item = i64> {
     let mut before = None;
     let mut after = None;
-    segment::walk(&segment.bytes, HEADER, 0, None, |offset, record| {
+    segment::for_each_record(&segment.bytes, |offset, record| {
         let Record::Sample { head, .. } = record else { return };
         if offset < gap_offset {
             before = Some(head.source_time);

@@ -241,11 +241,12 @@ impl OpenSegment {
         // The walk reports a loss if it ends before the expected seq, as all but the last piece do.
         let expected_seq = if is_last_piece { next_follows } else { None };
         let last_valid_seq = next_follows.unwrap_or(u64::MAX);
-        let walk = segment::walk(piece, 0, self.last_seq, expected_seq, |_, record| {
-            if record.seq().is_some_and(|seq| seq <= last_valid_seq) {
-                records.push(piece, record);
-            }
-        });
+        let walk =
+            segment::walk_piece(piece, self.offset, 0, self.last_seq, expected_seq, |_, record| {
+                if record.seq().is_some_and(|seq| seq <= last_valid_seq) {
+                    records.push(piece, record);
+                }
+            });
 
         for damage in walk.damage {
             let offset = self.offset + damage.offset;
