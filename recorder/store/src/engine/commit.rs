@@ -275,7 +275,7 @@ impl Committer {
         // IMPORTANT: the next segment may follow these samples only if no earlier segment exists,
         // which would seem to have lost them. It should follow them, since that is how a reader or
         // a copy with an older index notices what it lacks.
-        match self.journal.remove_all_durably(&mut self.damaged_segments) {
+        match self.journal.remove_all(&mut self.damaged_segments) {
             Ok(()) => self.durable_seq = group.batch.last_seq,
             Err(error) => {
                 tracing::warn!(%error, "an obsolete journal segment could not be removed yet")

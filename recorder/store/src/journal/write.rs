@@ -37,7 +37,7 @@ pub struct JournalWriter {
     unsynced: Vec<u8>,
     /// The seq of the first of them.
     first_unsynced_seq: u64,
-    /// Whether [`Self::remove_all`] has removed segments that a crash could bring back.
+    /// Whether segments have been removed that a crash could bring back.
     has_unsynced_removals: bool,
 }
 
@@ -152,9 +152,6 @@ impl JournalWriter {
 
     /// Removes the segments whose every seq is below `first_needed`. Those in `damaged` are kept
     /// under another name as evidence.
-    ///
-    /// The removal is not synced. If a segment comes back after a crash, recovery skips its
-    /// records, since data files have them.
     pub fn remove_before(
         &mut self,
         first_needed: u64,
@@ -162,32 +159,35 @@ impl JournalWriter {
     ) -> io::Result<()> {
         // A segment ends before the first seq of the next one, so the last segment always stays.
         while self.segments.len() > 1 && self.segments[1].first_seq <= first_needed {
-            let path = &self.segments[0].path;
-            retire(&*self.files, path, damaged)?;
-            self.segments.pop_front();
+            self.remove_oldest(damaged)?;
         }
-        Ok(())
-    }
-
-    /// Removes every segment like [`Self::remove_all`], but so that none comes back after a crash.
-    pub fn remove_all_durably(&mut self, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
-        self.remove_all(damaged)?;
-        if self.fsync && self.has_unsynced_removals {
-            self.files.sync_dir(&self.dir)?;
-        }
-        self.has_unsynced_removals = false;
-        Ok(())
+        self.sync_removals()
     }
 
     /// Removes every segment, once all records are in files.
     pub fn remove_all(&mut self, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
         self.open = None;
         self.unsynced.clear();
-        while let Some(segment) = self.segments.front() {
-            retire(&*self.files, &segment.path, damaged)?;
-            self.has_unsynced_removals = true;
-            self.segments.pop_front();
+        while !self.segments.is_empty() {
+            self.remove_oldest(damaged)?;
         }
+        self.sync_removals()
+    }
+
+    fn remove_oldest(&mut self, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
+        retire(&*self.files, &self.segments[0].path, damaged)?;
+        self.has_unsynced_removals = true;
+        self.segments.pop_front();
+        Ok(())
+    }
+
+    /// A file system without a journal of its own may otherwise bring a segment's name back with
+    /// the contents of a later file.
+    fn sync_removals(&mut self) -> io::Result<()> {
+        if self.fsync && self.has_unsynced_removals {
+            self.files.sync_dir(&self.dir)?;
+        }
+        self.has_unsynced_removals = false;
         Ok(())
     }
 }
