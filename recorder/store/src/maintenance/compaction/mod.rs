@@ -33,6 +33,11 @@ pub(super) const CALM_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_SAMPLE_FILE_BYTES: u64 = 128 << 20;
 const BUDGET_FRACTION: u64 = 4;
 
+/// A store that spares its device merges no sample file that has this many bytes and spans this many
+/// ns. A day has few such files, and a merge would write all their samples once more.
+const SETTLED_FILE_BYTES: u64 = 4 << 20;
+const SETTLED_FILE_SPAN: u64 = 300_000_000_000;
+
 pub struct Compactor {
     shared: Arc<Shared>,
     /// The numbers of files that are left alone, because they or a file merged with them proved
@@ -237,6 +242,9 @@ impl Compactor {
         listed.retain(|entry| {
             entry.kind == FileKind::Samples && !state.deferred.contains(entry.number)
         });
+        if self.yields_to_recording && !state.journal.sync_interval.is_zero() {
+            listed.retain(|entry| !is_settled(entry));
+        }
         let volumes = state.tables.volumes.clone();
         drop(state);
 
@@ -264,4 +272,8 @@ impl Compactor {
         let picked = pick(&candidates, max_bytes, self.threshold)?;
         Some(picked.into_iter().map(|index| files[index].clone()).collect())
     }
+}
+
+fn is_settled(file: &Entry) -> bool {
+    file.bytes >= SETTLED_FILE_BYTES && file.max.abs_diff(file.min) >= SETTLED_FILE_SPAN
 }
