@@ -173,6 +173,28 @@ fn a_damaged_backup_is_refused_and_no_recording_is_overwritten() {
     assert_eq!(query_csv(&restored, "SELECT count(*) FROM load"), "5000");
 }
 
+#[test]
+fn a_restore_is_repeated_that_was_interrupted_while_it_moved_its_files() {
+    let scratch = tempfile::tempdir().unwrap();
+    let [live, target, restored] =
+        ["live", "backups", "restored"].map(|name| scratch.path().join(name));
+    make_recording(&live);
+    backup(&live, &target);
+    for folder in [".restoring", "parts"] {
+        std::fs::create_dir_all(restored.join(folder)).unwrap();
+    }
+    std::fs::write(restored.join(".restoring/.moving"), "parts\njournal\ntidewire.json").unwrap();
+    let restore = || cli(&["restore", "--from", text(&target), "-d", text(&restored)]);
+
+    let notes = restored.join("notes.txt");
+    std::fs::write(&notes, "a user's file").unwrap();
+    restore().fails_with(1, &["not empty"]);
+    std::fs::remove_file(notes).unwrap();
+
+    restore().succeeds();
+    assert_eq!(query_csv(&restored, "SELECT count(*) FROM load"), "5000");
+}
+
 fn prune(target: &Path, options: &[&str]) -> CommandOutput {
     CommandOutput::of(tidewire(&["prune", "--json", "--repository", text(target)]).args(options))
 }

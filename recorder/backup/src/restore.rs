@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use tidewire_store::files::{Files, OsFiles, make_root};
+use tidewire_store::files::{Files, OsFiles, make_root, replace};
 use tidewire_store::manifest::MANIFEST;
 use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::RemoteFile;
@@ -22,6 +22,10 @@ use crate::{Backup, BackupError, Progress, Repository};
 /// The recording is assembled in this subfolder, so that a partial one is never mistaken for a
 /// recording.
 const STAGING: &str = ".restoring";
+
+/// This file in the staging folder lists what is about to move up, in that order, one name on each
+/// line. By it, the next restore tells the remains of an interrupted move from a user's files.
+const MOVING: &str = ".moving";
 
 impl Repository {
     /// Reads every chunk of a backup, and compares its checksum.
@@ -54,36 +58,62 @@ impl Repository {
         report: &mut dyn FnMut(Progress),
     ) -> Result<Vec<Problem>, BackupError> {
         make_root(&OsFiles, dir).map_err(BackupError::io(dir))?;
-        require_empty(dir)?;
-        if !backup.groups.is_empty() {
-            return self.restore_groups(backup, dir, report);
-        }
-
         let staging = dir.join(STAGING);
+        self.undo_partial_move(&staging, dir)?;
+        require_empty(dir)?;
+
         remove(&staging)?;
-        let staged = Download::new(self, backup, report).stage(&staging);
-        let published = staged.and_then(|()| publish(&staging, dir).map_err(BackupError::io(dir)));
-        // The staging folder goes after a failure too.
-        let _ = fs::remove_dir_all(&staging);
-        published?;
+        if let Err(error) = self.stage_all(backup, &staging, report) {
+            let _ = fs::remove_dir_all(&staging);
+            return Err(error);
+        }
+        publish(&staging, dir).map_err(BackupError::io(dir))?;
 
-        let verified = tidewire_store::verify(dir, |progress| {
-            report(Progress { done: progress.done, total: progress.total })
-        })?;
-        Ok(verified.problems)
-    }
-
-    fn restore_groups(
-        &self,
-        backup: &Backup,
-        dir: &Path,
-        report: &mut dyn FnMut(Progress),
-    ) -> Result<Vec<Problem>, BackupError> {
         let mut problems = Vec::new();
-        for (name, share) in &backup.groups {
-            problems.extend(self.restore(share, &self.path_inside(dir, name)?, report)?);
+        for (folder, _) in self.recordings_of(backup, dir)? {
+            let verified = tidewire_store::verify(&folder, |progress| {
+                report(Progress { done: progress.done, total: progress.total })
+            })?;
+            problems.extend(verified.problems);
         }
         Ok(problems)
+    }
+
+    /// The folder below `dir` and the backup of each recording: one, or one for each group.
+    fn recordings_of<'b>(
+        &self,
+        backup: &'b Backup,
+        dir: &Path,
+    ) -> Result<Vec<(PathBuf, &'b Backup)>, BackupError> {
+        if backup.groups.is_empty() {
+            return Ok(vec![(dir.to_owned(), backup)]);
+        }
+        let shares = backup.groups.iter();
+        shares.map(|(name, share)| Ok((self.path_inside(dir, name)?, share))).collect()
+    }
+
+    fn stage_all(
+        &self,
+        backup: &Backup,
+        staging: &Path,
+        report: &mut dyn FnMut(Progress),
+    ) -> Result<(), BackupError> {
+        for (folder, recording) in self.recordings_of(backup, staging)? {
+            Download::new(self, recording, report).stage(&folder)?;
+        }
+        Ok(())
+    }
+
+    /// Removes what an earlier restore has moved up into `dir`, unless it has moved everything.
+    fn undo_partial_move(&self, staging: &Path, dir: &Path) -> Result<(), BackupError> {
+        let Ok(names) = fs::read_to_string(staging.join(MOVING)) else { return Ok(()) };
+        if names.lines().last().is_none_or(|last| dir.join(last).exists()) {
+            return Ok(());
+        }
+        for name in names.lines().filter(|name| !name.is_empty()) {
+            remove(&self.path_inside(dir, name)?)?;
+        }
+        OsFiles.sync_dir(dir).map_err(BackupError::io(dir))
     }
 
     /// The path of a name from a manifest, which must not lead out of the folder.
@@ -206,17 +236,24 @@ fn forget_recorders(dir: &Path) -> Result<(), BackupError> {
     share.write(dir).map_err(BackupError::io(&dir.join(Share::FILE)))
 }
 
-/// Moves everything from `staging` up into `dir`. The store's manifest makes a folder a recording,
-/// so it comes last, once all else is durable.
+/// Moves everything from `staging` up into `dir`, and removes `staging`. The store's manifest makes a
+/// folder a recording, so it comes last, once all else is durable.
 fn publish(staging: &Path, dir: &Path) -> io::Result<()> {
-    for file in fs::read_dir(staging)?.collect::<Result<Vec<_>, _>>()? {
-        if file.file_name() != MANIFEST {
-            fs::rename(file.path(), dir.join(file.file_name()))?;
-        }
+    let mut names = Vec::new();
+    for file in fs::read_dir(staging)? {
+        names.push(file?.file_name().to_string_lossy().into_owned());
     }
-    OsFiles.sync_dir(dir)?;
-    fs::rename(staging.join(MANIFEST), dir.join(MANIFEST))?;
-    OsFiles.sync_dir(dir)
+    names.sort_by_key(|name| name == MANIFEST);
+    replace(&OsFiles, &staging.join(MOVING), names.join("\n").as_bytes())?;
+
+    let last = names.pop();
+    for step in [names.as_slice(), last.as_slice()] {
+        for name in step {
+            fs::rename(staging.join(name), dir.join(name))?;
+        }
+        OsFiles.sync_dir(dir)?;
+    }
+    fs::remove_dir_all(staging)
 }
 
 /// Removes a file or a folder, if it is there.
