@@ -122,7 +122,7 @@ impl Builder {
     /// [`BusError::Dds`] if the domain's ports are unavailable, or DDS Security rejects the
     /// participant: it never falls back to plain DDS. If shared memory fails while DDS runs, a
     /// warning is logged and DDS carries everything.
-    pub fn build(self) -> Result<Participant, BusError> {
+    pub fn build(mut self) -> Result<Participant, BusError> {
         let domain = match self.domain {
             Some(domain) => domain,
             None => environment::default_domain()?,
@@ -138,6 +138,7 @@ impl Builder {
         let mut multicast_interfaces = Vec::new();
         let mut reach = None;
         if transports.dds {
+            self.add_loopback_for_late_interfaces();
             let started = self.start_dds(domain, &name, security)?;
             dds = Some(started.participant);
             multicast_interfaces = started.multicast_interfaces;
@@ -164,6 +165,20 @@ impl Builder {
             core.watch_network(reach, self);
         }
         Ok(Participant::new(core))
+    }
+
+    /// Lets the programs of this host find each other while a named device has no address. Loopback
+    /// stays when the participant rejoins, since not all of them will.
+    fn add_loopback_for_late_interfaces(&mut self) {
+        let Some(late) = self.interfaces.iter().find(|name| interfaces::awaits_address(name))
+        else {
+            return;
+        };
+        tracing::warn!("the network interface {late} has no address yet, and is not used so far");
+        let loopback = Ipv4Addr::LOCALHOST.to_string();
+        if !self.interfaces.iter().any(|name| *name == loopback || name == "lo") {
+            self.interfaces.push(loopback);
+        }
     }
 
     fn resolve_security(&self) -> Result<Option<Security>, BusError> {
@@ -222,7 +237,7 @@ impl Builder {
         };
         let mut options = DdsOptions::new(domain, name);
         options.security = security;
-        for interface in &self.interfaces {
+        for interface in self.interfaces.iter().filter(|name| !interfaces::awaits_address(name)) {
             options.interfaces.extend(interfaces::resolve(interface)?);
         }
         for peer in &self.peers {

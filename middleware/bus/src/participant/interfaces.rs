@@ -70,6 +70,11 @@ pub(crate) fn resolve(name_or_address: &str) -> Result<Vec<IpAddr>, BusError> {
     Ok(found)
 }
 
+/// Whether this names a device that has no address yet, like Wi-Fi at boot.
+pub(crate) fn awaits_address(name: &str) -> bool {
+    if_nametoindex(name).is_ok() && !addresses().iter().any(|interface| interface.is_named(name))
+}
+
 pub(crate) fn list(interfaces: &[InterfaceAddress]) -> String {
     interfaces.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
@@ -90,6 +95,14 @@ pub(crate) enum InterfaceChoice {
 }
 
 impl InterfaceChoice {
+    /// Whether nothing but loopback is named.
+    pub fn keeps_to_loopback(&self) -> bool {
+        let Self::Named(names) = self else { return false };
+        let mut loopback = addresses();
+        loopback.retain(InterfaceAddress::is_loopback);
+        names.iter().all(|name| loopback.iter().any(|interface| interface.is_named(name)))
+    }
+
     /// What a participant would use that started now.
     pub fn current(&self) -> Vec<InterfaceAddress> {
         let mut usable = usable();

@@ -46,10 +46,7 @@ pub(crate) struct Reach {
 impl Reach {
     /// Whether a new interface could lead to further participants.
     fn can_grow(&self) -> bool {
-        let keeps_to_loopback = matches!(self.choice, InterfaceChoice::Named(_))
-            && !self.interfaces.is_empty()
-            && self.interfaces.iter().all(InterfaceAddress::is_loopback);
-        !keeps_to_loopback && (self.uses_multicast || self.has_remote_peers)
+        !self.choice.keeps_to_loopback() && (self.uses_multicast || self.has_remote_peers)
     }
 
     fn new_interfaces(&self) -> Vec<InterfaceAddress> {
