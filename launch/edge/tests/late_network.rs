@@ -1,5 +1,7 @@
 //! Programs that start at boot, before the cable to another host is plugged in.
 
+use std::io::Write;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -132,6 +134,42 @@ fn a_bridge_finds_a_later_network_and_other_programs_warn_of_it() {
     assert!(warning.contains("(10.9.1.1)"), "{warning}");
     // The new network has nobody of the office's domain, so that bridge was not disturbed.
     assert!(!office.lines_so_far().iter().any(|line| line.contains("starts over")));
+}
+
+#[test]
+fn a_gateway_and_a_recorder_wait_for_the_address_of_their_interface() {
+    let Some(robot) = Namespace::new() else { return };
+    let office = robot.neighbour("10.9.1");
+    let run = |host: &Namespace, script: &str| {
+        CommandOutput::of(host.command("sh").args(["-c", script])).succeeds().out
+    };
+    let device = run(&robot, "ip -brief address show to 10.9.1.1 | cut -d@ -f1");
+    let device = device.trim();
+    run(&robot, &format!("ip address flush dev {device}"));
+
+    let domain = free_domain();
+    let dir = tempfile::tempdir().unwrap();
+    let [near, far, socket] = ["near", "far", "in.sock"].map(|name| dir.path().join(name));
+    let bus = format!("--domain {domain} --interface {device}");
+    let _near = start(&robot, &format!("record {bus} -d {}", near.display()));
+    let _far = start(&office, &format!("record --domain {domain} -d {}", far.display()));
+    let _gateway =
+        start(&robot, &format!("ingress {bus} --listen line+unix://{}", socket.display()));
+    let send_until_recorded = |recording: &Path, measurement: &str| {
+        until("a line is recorded", || {
+            // The socket is gone for a moment while the gateway starts over.
+            if let Ok(mut client) = UnixStream::connect(&socket) {
+                let _ = writeln!(client, "{measurement} celsius=80");
+            }
+            std::thread::sleep(Duration::from_millis(200));
+            recorded::count(recording, measurement) > 0
+        });
+    };
+    send_until_recorded(&near, "before");
+
+    run(&robot, &format!("ip address add 10.9.1.1/24 dev {device}"));
+    send_until_recorded(&far, "linked");
+    send_until_recorded(&near, "after");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidewire_alert::{Alert, AlertStats, Options, Rules, RulesError, Status};
+use tidewire_edge::base::late_network::{self, Attempt};
 use tidewire_edge::base::{Counts, NodeSpec, Report, Stop, TopicReport, output};
 use tidewire_edge::kinds::kind::{
     KindHooks, LaunchContext, NodeKind, ParamMap, Placement, ResourceProfile, StopPhase,
@@ -107,13 +108,22 @@ pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
+    mut emit: impl FnMut(&Alert),
+) -> anyhow::Result<()> {
+    late_network::run(stop, counts, |attempt| run_once(spec, attempt, counts, &mut emit))
+}
+
+fn run_once(
+    spec: &NodeSpec,
+    attempt: &Attempt,
+    counts: &Counts,
     emit: impl FnMut(&Alert),
 ) -> anyhow::Result<()> {
     let params: Params = params::parse(spec)?;
     let rules = load_rules(&params.rules)?;
     let output = params.output.map(|topic| spec.topic(&topic));
     let on_bus = output.is_some() || rules.needs_bus();
-    let participant = if on_bus { Some(spec.join()?) } else { None };
+    let participant = if on_bus { Some(attempt.participant(|| spec.join())?) } else { None };
 
     let stats = Arc::new(AlertStats::default());
     counts.provide({
@@ -129,7 +139,7 @@ pub fn run(
         qos: spec.qos.clone(),
         ..Options::new(rules)
     };
-    tidewire_alert::run(&options, participant.as_ref(), stop.flag(), &stats, emit)?;
+    tidewire_alert::run(&options, participant.as_ref(), attempt.stop.flag(), &stats, emit)?;
     Ok(())
 }
 

@@ -16,6 +16,7 @@ use tidewire_detect::options::FALSE_ALARMS;
 use tidewire_detect::{
     DetectOptions, DetectStats, LiveOptions, LiveSnapshot, StateDir, StatsSnapshot,
 };
+use tidewire_edge::base::late_network::{self, Attempt};
 use tidewire_edge::base::{Counts, NodeSpec, Remedy, Report, Stop, TopicReport, bus, output};
 use tidewire_edge::kinds::kind::{
     KindHooks, LaunchContext, NodeKind, NodeRole, ParamMap, Placement, ResourceProfile, StopPhase,
@@ -141,6 +142,15 @@ pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
+    mut emit: impl FnMut(&Notice),
+) -> anyhow::Result<()> {
+    late_network::run(stop, counts, |attempt| run_once(spec, attempt, counts, &mut emit))
+}
+
+fn run_once(
+    spec: &NodeSpec,
+    attempt: &Attempt,
+    counts: &Counts,
     emit: impl FnMut(&Notice),
 ) -> anyhow::Result<()> {
     let DetectorSettings { mut options, dir, state, is_ros } =
@@ -167,7 +177,8 @@ pub fn run(
     }
 
     let types = bus::registry(&spec.types)?;
-    let participant = bus::join(spec.domain, &spec.name, &spec.network, options.qos.as_deref())?;
+    let join = || bus::join(spec.domain, &spec.name, &spec.network, options.qos.as_deref());
+    let participant = attempt.participant(join)?;
     let stats = Arc::new(DetectStats::default());
     counts.provide({
         let participant = participant.clone();
@@ -176,7 +187,15 @@ pub fn run(
         move || report(&participant, &stats, &options, &incidents)
     });
 
-    tidewire_detect::run_with(&participant, &types, &options, live, stop.flag(), &stats, emit)?;
+    tidewire_detect::run_with(
+        &participant,
+        &types,
+        &options,
+        live,
+        attempt.stop.flag(),
+        &stats,
+        emit,
+    )?;
     Ok(())
 }
 

@@ -10,6 +10,7 @@ use serde_json::Value;
 use tidewire_bus::Participant;
 use tidewire_csv::CsvError;
 use tidewire_detect::{DetectStats, ForecastNodeOptions, ForecastSetup};
+use tidewire_edge::base::late_network::{self, Attempt};
 use tidewire_edge::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
 use tidewire_edge::kinds::kind::{KindHooks, NodeKind, Placement, ResourceProfile, StopPhase};
 use tidewire_edge::kinds::params;
@@ -101,6 +102,15 @@ pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
+    mut emit: impl FnMut(&Forecast),
+) -> anyhow::Result<()> {
+    late_network::run(stop, counts, |attempt| run_once(spec, attempt, counts, &mut emit))
+}
+
+fn run_once(
+    spec: &NodeSpec,
+    attempt: &Attempt,
+    counts: &Counts,
     emit: impl FnMut(&Forecast),
 ) -> anyhow::Result<()> {
     let (mut options, setup) = params::validated(spec, parse(&spec.params))?;
@@ -110,7 +120,7 @@ pub fn run(
     }
 
     let types = bus::registry(&spec.types)?;
-    let participant = spec.join()?;
+    let participant = attempt.participant(|| spec.join())?;
     let stats = Arc::new(DetectStats::default());
     counts.provide({
         let participant = participant.clone();
@@ -125,7 +135,7 @@ pub fn run(
         &types,
         &options,
         &setup,
-        stop.flag(),
+        attempt.stop.flag(),
         &stats,
         emit,
     )?;

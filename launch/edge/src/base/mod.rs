@@ -8,6 +8,7 @@ pub mod edition;
 pub mod error;
 mod format;
 pub(crate) mod health;
+pub mod late_network;
 mod logging;
 pub mod memory;
 pub mod neighbour;

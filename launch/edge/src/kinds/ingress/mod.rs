@@ -28,6 +28,7 @@ use super::kind::{
     UrgentThread,
 };
 use super::params::{self, Declared};
+use crate::base::late_network::{self, Attempt};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, Usage, bus};
 
 pub static KIND: NodeKind = NodeKind {
@@ -208,6 +209,10 @@ pub fn frame_size(text: &str) -> Result<usize, Usage> {
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+    late_network::run(stop, counts, |attempt| run_once(spec, attempt, counts))
+}
+
+fn run_once(spec: &NodeSpec, attempt: &Attempt, counts: &Counts) -> anyhow::Result<()> {
     let IngressSettings { mut options, mut brokers, upstream } =
         IngressSettings::parse(spec.params.clone()).map_err(params::usage)?;
     mqtt::add_defaults(&mut brokers, spec)?;
@@ -229,7 +234,7 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     // Only lines can be forwarded. Frames always go to the bus.
     let takes_frames = |endpoint: &Endpoint| endpoint.format == Format::Frames;
     let needs_bus = forwarder.is_none() || options.endpoints()?.iter().any(takes_frames);
-    let participant = if needs_bus { Some(spec.join()?) } else { None };
+    let participant = if needs_bus { Some(attempt.participant(|| spec.join())?) } else { None };
     let line_sink = forwarder
         .as_deref()
         .map(|forwarder| |line: &[u8]| upstream::push_line(&forwarder.buffer, line));
@@ -244,7 +249,7 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
         &brokers,
         &types,
         profile.as_ref(),
-        stop.flag(),
+        attempt.stop.flag(),
         &stats,
     );
     // The buffer is flushed after a failure too.
