@@ -88,6 +88,8 @@ pub enum SeriesError<E> {
     InvalidTags(E),
     /// The table would have more than [`tidewire_table::MAX_TAGS`] different tags.
     TooManyTags,
+    /// The table has no memory for another series.
+    TooManySeries,
 }
 
 /// A fast path gives up on a point. The slow path will read it again, and explain any error.
@@ -275,7 +277,11 @@ impl<'a> RowBuilder<'a> {
         if !rows.table().takes(tags.iter().map(|(name, _)| name.as_ref())) {
             return Err(SeriesError::TooManyTags);
         }
-        let series = rows.series(tags.iter().map(|(name, value)| (name.as_ref(), value.as_ref())));
+        let pairs = tags.iter().map(|(name, value)| (name.as_ref(), value.as_ref()));
+        if !rows.table().has_memory_for(pairs.clone()) {
+            return Err(SeriesError::TooManySeries);
+        }
+        let series = rows.series(pairs);
         if is_untagged {
             shape.untagged_series = Some(series);
             return Ok(series);

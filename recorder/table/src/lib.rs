@@ -50,7 +50,7 @@ pub use error::TableError;
 pub use events::{ARRIVAL, arrival};
 pub use logical::{LogicalType, timestamp_text};
 pub use name::{DATABASE, POLICY, TIME, TableName};
-pub use registry::{MAX_TAGS, Registry, Table};
+pub use registry::{MAX_TAGS, Registry, TOO_MANY_SERIES, Table};
 pub use run::{Run, Span, combine, combine_fields, combine_in_parts, combine_in_slices, within};
 pub use schema::{Column, Field, Schema};
 pub use series::Series;

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
+use tidewire_memory::Share;
 
 use crate::name::TableName;
 use crate::schema::{Column, Schema};
@@ -24,6 +25,14 @@ use crate::watch::TableFilter;
 
 /// The most distinct tags of a table. Each costs memory in every series.
 pub const MAX_TAGS: usize = 1024;
+
+/// The index of one table's series. A flush or a query needs a multiple of it.
+const SERIES_MEMORY: Share = Share::one_in(16);
+
+/// Why a writer is refused for which [`Table::has_memory_for`] does not hold.
+#[doc(hidden)]
+pub const TOO_MANY_SERIES: &str = "its table has as many series as fit into the memory limit: send \
+    what is unique to each row, such as an id, as a field instead of a tag, or raise the limit";
 
 // A range that is used in a cycle ends at twice its first id.
 const FIRST_UNLISTED_ID: u32 = 1 << 28;
@@ -136,6 +145,14 @@ impl Table {
         // No tag is looked up if there is room even for all of them to be new.
         known + tags.clone().count() <= MAX_TAGS
             || known + tags.filter(|tag| series.tag(tag).is_none()).count() <= MAX_TAGS
+    }
+
+    /// Whether the series with these tags is known, or the memory limit allows for another one. Only
+    /// writers ask this: what is stored already is always read.
+    #[doc(hidden)]
+    pub fn has_memory_for<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> bool {
+        let series = self.series.read();
+        series.bytes() < SERIES_MEMORY.bytes() || series.find(tags).is_some()
     }
 
     /// The number of the series with these tags, which is created if it is missing.

@@ -210,3 +210,28 @@ fn a_server_takes_a_backlog_and_recovers_within_the_limit_that_it_is_given() {
     assert_within_limit(&server);
     assert_eq!(server.sql("SELECT count(*) FROM m"), (BATCHES * ROWS).to_string());
 }
+
+#[test]
+fn a_table_refuses_new_series_beyond_its_memory_and_takes_the_others() {
+    let sandbox = Sandbox::new();
+    let mut command = sandbox.command("serve --json -d plant --http 127.0.0.1:0");
+    let server = Server::start(command.env("TIDEWIRE_MEMORY", "64MiB"));
+    let padding = "x".repeat(1000);
+    let line = |id: usize| format!("orders,id={id}{padding} price=1 {id}\n");
+
+    // The ids take 6 MB, of which a sixteenth of the limit has room for two thirds.
+    let mut refusals = Vec::new();
+    for batch in 0..6 {
+        let lines: String = (batch * 1000..(batch + 1) * 1000).map(line).collect();
+        let (status, body) = server.call("POST /write", &[], lines);
+        refusals.extend((status != 204).then_some((status, body)));
+    }
+    let point = r#"{"measurement": "orders", "value": 1, "tags": {"id": "new"}}"#;
+    refusals.push(server.call("POST /ingest", &["Content-Type: application/json"], point));
+
+    assert_eq!(refusals.len(), 3, "{refusals:?}");
+    for (status, body) in refusals {
+        assert!(status == 400 && body.contains("as a field instead of a tag"), "{status} {body}");
+    }
+    server.write_lines(line(7) + "other,id=1 price=1\n");
+}

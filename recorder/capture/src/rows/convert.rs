@@ -15,7 +15,7 @@ use tidewire_bus::origin::point_of_key;
 use tidewire_bus::receipts::ARRIVAL_FIELD;
 use tidewire_idl::{CdrError, InstanceState, Sample};
 use tidewire_store::{Batch, Kind, Store, TableName, Value};
-use tidewire_table::{MAX_TAGS, TIME};
+use tidewire_table::{MAX_TAGS, TIME, TOO_MANY_SERIES};
 use tidewire_types::line::{RowRef, ScalarRef, TagsError, read_tags};
 
 /// A batch ends when one of its tables has this many cells. Each column has a cell for each row, so
@@ -52,6 +52,8 @@ pub(crate) enum NameError {
     Duplicate,
     #[error("its table would have more than {MAX_TAGS} different tags")]
     TooManyTags,
+    #[error("{TOO_MANY_SERIES}")]
+    TooManySeries,
 }
 
 /// Fills an empty batch with the first samples, and returns how many it has consumed.
@@ -142,6 +144,9 @@ fn add_row(
     let rows = batch.at(table_index);
     if !rows.table().takes(tags.iter().map(|(name, _)| *name)) {
         return Err(RowError::Name(NameError::TooManyTags));
+    }
+    if !rows.table().has_memory_for(tags.iter().copied()) {
+        return Err(RowError::Name(NameError::TooManySeries));
     }
 
     let series = rows.series(tags.iter().copied());

@@ -3,7 +3,7 @@
 
 use crate::heads::HeadCache;
 use crate::protobuf::wire::{Wire, put_varint};
-use crate::row_builder::{NeedsSlowPath, RowBuilder};
+use crate::row_builder::{NeedsSlowPath, RowBuilder, SeriesError};
 
 /// The tag values of one row, each prefixed with its length. This is the row's key in the series
 /// cache.
@@ -44,6 +44,7 @@ pub enum RowRejection {
     TooOld,
     /// The table would have too many tags, or a tag is not UTF-8.
     Tags,
+    TooManySeries,
 }
 
 impl PendingRow {
@@ -66,9 +67,13 @@ impl PendingRow {
         }
 
         let decode = || tag_key.decode(tag_names).ok_or(NeedsSlowPath);
-        let series = builder
-            .resolve_series(cache, shape, &tag_key.0, decode)
-            .map_err(|_| RowRejection::Tags)?;
+        let series =
+            builder.resolve_series(cache, shape, &tag_key.0, decode).map_err(
+                |error| match error {
+                    SeriesError::InvalidTags(_) | SeriesError::TooManyTags => RowRejection::Tags,
+                    SeriesError::TooManySeries => RowRejection::TooManySeries,
+                },
+            )?;
         builder.end_point(shape, series, self.time);
         Ok(())
     }

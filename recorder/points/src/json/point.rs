@@ -4,7 +4,7 @@
 //! `prefix` is the path of the point itself: `[2]`, or empty.
 
 use serde_json::{Map, Value as Json};
-use tidewire_table::{Batch, MAX_TAGS, Table, Value};
+use tidewire_table::{Batch, MAX_TAGS, TOO_MANY_SERIES, Table, Value};
 
 use super::unique::UniqueJson;
 use super::{JsonError, time};
@@ -46,13 +46,21 @@ pub fn add(
             found: "more".into(),
         });
     }
+    let pairs = tags.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    if !rows.table().has_memory_for(pairs.clone()) {
+        return Err(JsonError::Member {
+            member: member_path(prefix, "tags"),
+            expected: "those of an earlier point".into(),
+            found: format!("new ones, but {TOO_MANY_SERIES}"),
+        });
+    }
 
     // All values are validated before the first is set, so there is nothing to roll back.
     for (name, value) in field_values(rows.table(), prefix, point)? {
         let column = rows.column(name, value.kind());
         rows.set(column, value);
     }
-    let series = rows.series(tags.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let series = rows.series(pairs);
     rows.end(series, time);
     Ok(rows.columns().len())
 }

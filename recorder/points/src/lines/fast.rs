@@ -116,7 +116,10 @@ impl Lines<'_> {
         let series = match head.series {
             HeadSeries::Cached(series) => series,
             HeadSeries::Uncached(PlainHead { tags, .. }) => {
-                if !rows.table().takes(tags.iter().map(|(name, _)| *name)) {
+                let table = rows.table();
+                if !table.takes(tags.iter().map(|(name, _)| *name))
+                    || !table.has_memory_for(tags.iter().copied())
+                {
                     return None;
                 }
                 let series = rows.series(tags.iter().copied());

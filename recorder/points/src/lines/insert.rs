@@ -5,7 +5,7 @@
 //! line.
 
 use tidewire_line::{FieldValue, Line};
-use tidewire_table::{Column, Kind, LogicalType, TIME, Table, Value};
+use tidewire_table::{Column, Kind, LogicalType, TIME, TOO_MANY_SERIES, Table, Value};
 
 use super::head::head_len;
 use super::shape::LineShape;
@@ -22,6 +22,7 @@ enum InsertError {
         is_tag: bool,
     },
     TooManyTags,
+    TooManySeries,
     /// The line needs `column`, but the table has that field with the type `known`.
     TypeConflict {
         column: Column,
@@ -39,6 +40,7 @@ impl InsertError {
             Self::TooOld => Refusal::TooOld { line },
             Self::ReservedName { is_tag } => Refusal::Name { line, measurement, is_tag },
             Self::TooManyTags => Refusal::Tags { line, measurement },
+            Self::TooManySeries => Refusal::unparsable(line, text, TOO_MANY_SERIES.into()),
             Self::TypeConflict { column, known } => Refusal::Conflict {
                 line,
                 measurement,
@@ -77,6 +79,9 @@ impl Lines<'_> {
         let table = self.batch.at(batch_index).table().clone();
         if !table.takes(line.tags.iter().map(|(name, _)| &**name)) {
             return Err(InsertError::TooManyTags);
+        }
+        if !table.has_memory_for(line.tags.iter().map(|(name, value)| (&**name, &**value))) {
+            return Err(InsertError::TooManySeries);
         }
 
         let shape = self.find_or_add_shape(table.id, batch_index, &line.measurement);
