@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use tidewire_memory::Share;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::command::{Applied, CommandBatch};
@@ -19,7 +20,7 @@ const MAX_IN_FLIGHT: usize = 3;
 const BATCH_BYTES: usize = 1 << 20;
 
 /// Without a quorum the queue does not drain, so it is bounded.
-const MAX_QUEUED_KIB: usize = 64 << 10;
+const QUEUE_MEMORY: Share = Share::one_in(16).at_most(64 << 20);
 const MAX_QUEUED_COMMANDS: usize = 1024;
 
 /// The leader's queue of commands.
@@ -48,7 +49,7 @@ impl Batcher {
         tokio::spawn(run(raft, receiver));
         Self {
             queue,
-            capacity: Arc::new(Semaphore::new(MAX_QUEUED_KIB)),
+            capacity: Arc::new(Semaphore::new(max_queued_kib())),
             is_closed: Arc::default(),
         }
     }
@@ -65,7 +66,7 @@ impl Batcher {
             return None;
         }
 
-        let size_kib = (command.len() / 1024).clamp(1, MAX_QUEUED_KIB) as u32;
+        let size_kib = (command.len() / 1024).clamp(1, max_queued_kib()) as u32;
         let permit = self.capacity.clone().acquire_many_owned(size_kib).await.ok()?;
 
         let (reply, outcome) = oneshot::channel();
@@ -113,4 +114,8 @@ async fn write_batch(raft: Raft, proposals: Vec<Proposal>, _in_flight: OwnedSema
         // The proposers retry, maybe at another leader.
         Err(error) => tracing::debug!(%error, "a proposal failed"),
     }
+}
+
+fn max_queued_kib() -> usize {
+    (QUEUE_MEMORY.bytes() / 1024).max(1)
 }

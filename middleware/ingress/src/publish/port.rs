@@ -11,13 +11,14 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 use tidewire_bus::{RawWriter, WriteError};
 use tidewire_idl::{InstanceState, KeyHash};
+use tidewire_memory::Share;
 
 use super::fields::FieldPublisher;
 use crate::stats::TopicCount;
 use crate::{Reason, Reject};
 
 /// The limit for the queued samples of all topics together.
-const MAX_QUEUED_BYTES: usize = 64 << 20;
+const QUEUE_MEMORY: Share = Share::one_in(8).at_most(64 << 20);
 
 /// What a queued sample counts towards that limit beside its payload.
 const SAMPLE_OVERHEAD_BYTES: usize = 64;
@@ -57,7 +58,7 @@ pub(super) struct QueueBudget {
 
 impl Default for QueueBudget {
     fn default() -> Self {
-        Self { free_bytes: AtomicUsize::new(MAX_QUEUED_BYTES) }
+        Self { free_bytes: AtomicUsize::new(QUEUE_MEMORY.bytes()) }
     }
 }
 

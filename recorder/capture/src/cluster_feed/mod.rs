@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_bus::Participant;
 use tidewire_idl::{Guid, InstanceState, Sample};
-use tidewire_memory::Charge;
+use tidewire_memory::{Charge, Share};
 use tidewire_store::replication::{Change, Membership, ReplicatedLog};
 use tidewire_store::{Store, StoreError, TopicId, TopicMeta};
 use tidewire_text::{hex, unhex};
@@ -39,7 +39,7 @@ const TAKEOVER_DELAY: Duration = Duration::from_secs(2);
 
 /// Payload bytes buffered while the cluster commits nothing. Beyond them the oldest payloads are
 /// evicted.
-const MAX_PENDING_BYTES: usize = 256 << 20;
+const PENDING_MEMORY: Share = Share::one_in(4).at_most(256 << 20);
 
 /// Beyond this many pending samples, with or without payload, the oldest ones count as lost.
 const MAX_PENDING_SAMPLES: usize = 1 << 20;
@@ -180,7 +180,7 @@ impl ClusterFeed {
     }
 
     fn enforce_limits(&mut self) {
-        if self.pending_bytes > MAX_PENDING_BYTES {
+        if self.pending_bytes > PENDING_MEMORY.bytes() {
             for queue in self.queues.values_mut() {
                 self.pending_bytes -= queue.evict_older_payloads();
             }
@@ -198,7 +198,7 @@ impl ClusterFeed {
     /// That is only for a cluster that is slow: a recorder that is cut off must not hold up what
     /// the others record.
     pub fn is_behind(&self) -> bool {
-        let is_filling_up = self.pending_bytes > MAX_PENDING_BYTES / 2
+        let is_filling_up = self.pending_bytes > PENDING_MEMORY.bytes() / 2
             || self.pending_samples > MAX_PENDING_SAMPLES / 2
             || !self.memory.has_room();
         is_filling_up && !self.is_stopping && !self.cannot_commit

@@ -26,6 +26,7 @@ use openraft::{EntryPayload, OptionalSend, RaftLogReader, StorageIOError};
 use parking_lot::Mutex;
 use tidewire_log::files::open_or_create;
 use tidewire_log::{Scanner, Segments};
+use tidewire_memory::Share;
 use tidewire_store::activity::{Activity, Work};
 use tokio::task::block_in_place;
 
@@ -40,7 +41,7 @@ const RETAINED_SEGMENTS: u64 = 8;
 const MIN_SEGMENT_BYTES: u64 = 4 << 10;
 
 /// Bytes of entries cached in memory for followers that lag a little.
-const CACHE_BYTES: usize = 32 << 20;
+const CACHE_MEMORY: Share = Share::one_in(32).at_most(32 << 20);
 
 /// How long a follower may take to resume replication after a snapshot.
 const PIN_TIMEOUT: Duration = Duration::from_secs(600);
@@ -377,7 +378,7 @@ impl LogStore {
     fn evict(&mut self) {
         let first = self.first_index();
         let mut position = self.cached_from.saturating_sub(first) as usize;
-        while self.cached_bytes > CACHE_BYTES && position < self.locations.len() {
+        while self.cached_bytes > CACHE_MEMORY.bytes() && position < self.locations.len() {
             self.cached_bytes -= self.locations[position].cached_bytes();
             self.locations[position].cached = None;
             position += 1;

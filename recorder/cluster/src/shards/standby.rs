@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tidewire_memory::Share;
 use tidewire_store::replication::Span;
 use tidewire_store::replication::shards::{GroupId, ShardMap};
 use tidewire_store::{Store, StoreError, TopicId};
@@ -31,7 +32,7 @@ pub const OFFER_DELAY: Duration = Duration::from_secs(2);
 const TICK: Duration = Duration::from_millis(250);
 
 /// Beyond this the oldest samples of the group with the longest queue are dropped.
-const MAX_BYTES: usize = 256 << 20;
+const QUEUE_MEMORY: Share = Share::one_in(8).at_most(256 << 20);
 
 /// The most offers that one request checks.
 const MAX_CHECKED: usize = 1024;
@@ -198,14 +199,14 @@ impl Standby {
         }
     }
 
-    /// Has `push` queue something of `bytes` for a group, and then enforces [`MAX_BYTES`].
+    /// Has `push` queue something of `bytes` for a group, and then enforces [`QUEUE_MEMORY`].
     fn add(&self, group: GroupId, bytes: usize, push: impl FnOnce(&mut GroupQueues)) {
         let mut groups = self.0.lock();
         let queues = groups.entry(group).or_default();
         queues.bytes += bytes;
         push(queues);
 
-        while groups.values().map(|queues| queues.bytes).sum::<usize>() > MAX_BYTES
+        while groups.values().map(|queues| queues.bytes).sum::<usize>() > QUEUE_MEMORY.bytes()
             && let Some(longest) = groups.values_mut().max_by_key(|queues| queues.bytes)
         {
             if !longest.drop_oldest() {

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tidewire_memory::Share;
 use tidewire_store::volumes::{Item, ReadAt, RemoteFile, RemoteFiles};
 
 use super::serve::is_from_tier;
@@ -30,7 +31,7 @@ const SUSPECT_PERIOD: Duration = Duration::from_secs(10);
 const PAGE_BYTES: u64 = 512 << 10;
 
 /// Cached pages, of all files together.
-const MAX_CACHED_PAGES: usize = 128;
+const CACHE_MEMORY: Share = Share::one_in(32).at_most(64 << 20);
 
 /// How long it is cached that no peer serves a volume.
 const UNAVAILABLE_PERIOD: Duration = Duration::from_secs(2);
@@ -115,7 +116,7 @@ impl RemoteCache {
 
     fn add_page(&self, id: PageId, bytes: Bytes) {
         let mut pages = self.pages.lock();
-        if pages.len() == MAX_CACHED_PAGES {
+        if pages.len() * PAGE_BYTES as usize >= CACHE_MEMORY.bytes() {
             pages.pop_front();
         }
         pages.push_back((id, bytes));

@@ -6,6 +6,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use tidewire_memory::Share;
+
 use super::metrics::DeclaredMetrics;
 use super::proto::{Payload, Value};
 use super::rebirth::RebirthSchedule;
@@ -14,7 +16,7 @@ use crate::mqtt::stats::{BrokerCounter, BrokerStats};
 use crate::{Reason, Reject};
 
 /// Publishers choose how many nodes and births there are, so their memory is limited.
-const MAX_STATE_BYTES: usize = 256 << 20;
+const STATE_MEMORY: Share = Share::one_in(4).at_most(256 << 20);
 
 /// An estimate of what a node or birth takes beside its contents.
 const OVERHEAD_BYTES: usize = 512;
@@ -180,7 +182,7 @@ impl EdgeNodes {
     }
 }
 
-/// Counts the memory of all nodes and births towards [`MAX_STATE_BYTES`].
+/// Counts the memory of all nodes and births towards [`STATE_MEMORY`].
 #[derive(Default)]
 pub(super) struct NodeMemory {
     used_bytes: usize,
@@ -188,9 +190,9 @@ pub(super) struct NodeMemory {
 
 impl NodeMemory {
     fn reserve(&mut self, bytes: usize) -> Result<(), Reject> {
-        if self.used_bytes + bytes > MAX_STATE_BYTES {
+        if self.used_bytes + bytes > STATE_MEMORY.bytes() {
             let text =
-                "the births of all edge nodes take more than 256 MiB: subscribe to fewer groups";
+                "the births of all edge nodes take too much memory: subscribe to fewer groups";
             return Err(Reject::new(Reason::TooLarge, text));
         }
         self.used_bytes += bytes;
