@@ -4,6 +4,7 @@
 //! The node's report flows out through it. The launcher's overview, the resource manager's settings
 //! and the user's pause flow in.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -13,7 +14,7 @@ use tidewire_capture::PauseSwitch;
 use tidewire_resources::Tuning;
 use tidewire_store::Store;
 
-use super::control::Report;
+use super::control::{Report, TopicReport};
 use super::neighbour::Neighbourhood;
 
 type ReportSource = Box<dyn Fn() -> Report + Send + Sync>;
@@ -22,6 +23,8 @@ type ReportSource = Box<dyn Fn() -> Report + Send + Sync>;
 #[derive(Clone, Default)]
 pub struct Counts {
     source: Arc<Mutex<Option<ReportSource>>>,
+    /// The counts of each topic from before the node started over.
+    carried: Arc<Mutex<BTreeMap<String, TopicReport>>>,
     neighbours: Arc<Mutex<Neighbourhood>>,
     /// A viewer displays one in this many samples; 0 means all of them.
     shows: Arc<AtomicU32>,
@@ -37,9 +40,22 @@ impl Counts {
         *self.source.lock() = Some(Box::new(source));
     }
 
+    /// Ends the report of a node that starts over. Its later reports count on from this one.
+    pub(crate) fn carry_over(&self) {
+        let last = self.get();
+        let mut source = self.source.lock();
+        *source = None;
+        *self.carried.lock() = last.topics;
+    }
+
     /// Builds the current report. It is empty until the node has called [`Self::provide`].
     pub fn get(&self) -> Report {
-        self.source.lock().as_ref().map(|source| source()).unwrap_or_default()
+        let source = self.source.lock();
+        let mut report = source.as_ref().map(|source| source()).unwrap_or_default();
+        for (topic, earlier) in self.carried.lock().iter() {
+            report.topics.entry(topic.clone()).or_default().add(earlier);
+        }
+        report
     }
 
     /// Stores the launcher's overview of all nodes.

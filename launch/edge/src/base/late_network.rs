@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidewire_bus::Participant;
 
-use super::{Counts, Report, Stop};
+use super::{Counts, Stop};
 
 /// One run of a node, until it is stopped or has to start over.
 #[derive(Default)]
@@ -43,8 +43,7 @@ pub fn run(
         tracing::warn!(
             "the network interface {interface} came up later, so this node starts over to use it"
         );
-        // The node's report holds on to its participant.
-        counts.provide(Report::default);
+        counts.carry_over();
         attempt = Attempt { successor: Some(participant.rejoin()?), ..Attempt::default() };
     }
 }
