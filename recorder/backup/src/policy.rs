@@ -29,6 +29,8 @@ pub struct PrunePolicy {
 pub struct PruneCandidate {
     pub time: Timestamp,
     pub is_intact: bool,
+    /// It has all groups of a sharded cluster. A backup of only one group has the same source.
+    pub has_all_groups: bool,
 }
 
 impl PrunePolicy {
@@ -48,6 +50,9 @@ impl PrunePolicy {
         // Damage that goes unnoticed for long must not push out the last good backup.
         if let Some(intact) = backups.iter().position(|backup| backup.is_intact) {
             keeps[intact] = true;
+        }
+        if let Some(whole) = backups.iter().position(|backup| backup.has_all_groups) {
+            keeps[whole] = true;
         }
         keeps
     }
@@ -71,11 +76,12 @@ fn newest_of_each_period(backups: &[PruneCandidate], period_format: &str) -> Vec
 mod tests {
     use super::*;
 
-    /// The times that stay. A `!` marks a backup with damage.
+    /// The times that stay. A `!` marks a backup with damage, and a `*` one of all groups.
     fn kept<'a>(policy: PrunePolicy, times: &[&'a str]) -> Vec<&'a str> {
         let candidate = |text: &&str| PruneCandidate {
-            time: format!("{}:00Z", text.trim_end_matches('!')).parse().unwrap(),
+            time: format!("{}:00Z", text.trim_end_matches(['!', '*'])).parse().unwrap(),
             is_intact: !text.ends_with('!'),
+            has_all_groups: text.ends_with('*'),
         };
         let keeps = policy.keeps(&Vec::from_iter(times.iter().map(candidate)));
         times.iter().zip(keeps).filter(|(_, keeps)| *keeps).map(|(time, _)| *time).collect()
@@ -106,6 +112,12 @@ mod tests {
     fn a_backup_with_a_wrong_clock_takes_one_place() {
         let times = ["2027-01-04T01", "2036-02-07T06", "2027-01-02T01", "2027-01-01T01"];
         assert_eq!(kept(PrunePolicy { daily: 3, ..PrunePolicy::default() }, &times), times[..3]);
+    }
+
+    #[test]
+    fn a_backup_of_one_group_does_not_replace_the_last_of_all_groups() {
+        let times = ["2027-01-04T01", "2027-01-03T01*", "2027-01-02T01*"];
+        assert_eq!(kept(PrunePolicy::default(), &times), times[..2]);
     }
 
     #[test]

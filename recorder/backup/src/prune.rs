@@ -143,7 +143,11 @@ fn candidate(backup: &Backup) -> PruneCandidate {
     // After a backup with a wrong clock, the names of all later ones are wrong too.
     let clock = backup.clock.and_then(|seconds| Timestamp::from_second(seconds).ok());
     let time = clock.or_else(|| id::time_of(&backup.id)).unwrap_or_default();
-    PruneCandidate { time, is_intact: backup.damage.is_empty() }
+    PruneCandidate {
+        time,
+        is_intact: backup.damage.is_empty(),
+        has_all_groups: !backup.groups.is_empty(),
+    }
 }
 
 /// Whether an object is a chunk, or the temporary file of one. Anything else is not ours to remove.
