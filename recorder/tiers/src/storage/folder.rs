@@ -8,7 +8,7 @@ use std::io::{Error, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use tidewire_store::files::{OsFiles, make_root, replace};
+use tidewire_store::files::{Files, OsFiles, make_root, replace};
 
 use super::error::StorageError;
 use crate::local_files::ignore_not_found;
@@ -68,17 +68,18 @@ impl Folder {
         Ok(objects)
     }
 
-    /// Removes an object if it exists, and then the subfolders that have become empty.
+    /// Removes an object durably if it exists, and then the subfolders that have become empty.
     pub fn remove(&self, name: &str) -> Result<(), StorageError> {
         let path = self.root.join(name);
         ignore_not_found(fs::remove_file(&path))?;
         // A writer that was killed leaves the temporary file.
         ignore_not_found(fs::remove_file(path.with_extension("tmp")))?;
 
-        let subfolders = Path::new(name).ancestors().skip(1);
-        for subfolder in subfolders.filter(|subfolder| !subfolder.as_os_str().is_empty()) {
-            // This fails for the first one that is not empty.
-            if fs::remove_dir(self.root.join(subfolder)).is_err() {
+        for subfolder in Path::new(name).ancestors().skip(1) {
+            let folder = self.root.join(subfolder);
+            // Removing fails for the first one that is not empty.
+            if subfolder.as_os_str().is_empty() || fs::remove_dir(&folder).is_err() {
+                ignore_not_found(OsFiles.sync_dir(&folder))?;
                 break;
             }
         }
