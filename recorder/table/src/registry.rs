@@ -16,23 +16,15 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
-use tidewire_memory::Share;
 
 use crate::name::TableName;
 use crate::schema::{Column, Schema};
 use crate::series::Series;
+use crate::series_memory::{SeriesMemory, SeriesTotal};
 use crate::watch::TableFilter;
 
 /// The most distinct tags of a table. Each costs memory in every series.
 pub const MAX_TAGS: usize = 1024;
-
-/// The index of one table's series. A flush or a query needs a multiple of it.
-const SERIES_MEMORY: Share = Share::one_in(16);
-
-/// Why a writer is refused for which [`Table::has_memory_for`] does not hold.
-#[doc(hidden)]
-pub const TOO_MANY_SERIES: &str = "its table has as many series as fit into the memory limit: send \
-    what is unique to each row, such as an id, as a field instead of a tag, or raise the limit";
 
 // A range that is used in a cycle ends at twice its first id.
 const FIRST_UNLISTED_ID: u32 = 1 << 28;
@@ -54,6 +46,7 @@ pub struct Table {
     copied_columns: AtomicUsize,
     /// The current series. Readers may keep the `Arc` as a snapshot: a writer then changes a copy.
     pub series: RwLock<Arc<Series>>,
+    series_memory: SeriesMemory,
 }
 
 impl Table {
@@ -67,6 +60,7 @@ impl Table {
             was_looked_up: AtomicBool::new(false),
             copied_columns: AtomicUsize::new(0),
             series: RwLock::default(),
+            series_memory: SeriesMemory::default(),
         }
     }
 
@@ -151,14 +145,20 @@ impl Table {
     /// writers ask this: what is stored already is always read.
     #[doc(hidden)]
     pub fn has_memory_for<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> bool {
-        let series = self.series.read();
-        series.bytes() < SERIES_MEMORY.bytes() || series.find(tags).is_some()
+        self.series_memory.may_grow() || self.series.read().find(tags).is_some()
     }
 
     /// The number of the series with these tags, which is created if it is missing.
     pub fn number<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)> + Clone) -> u32 {
         let known = self.series.read().find(tags.clone());
-        known.unwrap_or_else(|| Arc::make_mut(&mut self.series.write()).add(tags))
+        known.unwrap_or_else(|| self.add_series(|series| series.add(tags)))
+    }
+
+    fn add_series<T>(&self, add: impl FnOnce(&mut Series) -> T) -> T {
+        let mut series = self.series.write();
+        let added = add(Arc::make_mut(&mut series));
+        self.series_memory.grow_to(series.bytes());
+        added
     }
 
     /// Does [`Self::number`] for many tag sets, and takes the write lock at most once.
@@ -174,10 +174,10 @@ impl Table {
             return numbers;
         }
 
-        let mut series = self.series.write();
-        let series = Arc::make_mut(&mut series);
-        series.reserve(tag_sets.size_hint().0);
-        tag_sets.map(|tags| series.add(tags)).collect()
+        self.add_series(|series| {
+            series.reserve(tag_sets.size_hint().0);
+            tag_sets.map(|tags| series.add(tags)).collect()
+        })
     }
 }
 
@@ -188,6 +188,7 @@ pub struct Registry {
     /// Selects the tables whose rows go to the write hook.
     watch: Arc<OnceLock<TableFilter>>,
     scratch_count: AtomicU32,
+    series_total: SeriesTotal,
     /// The registry whose columns this one follows, if this is a [staging registry](Self::staging).
     stored: Option<RwLock<Arc<Registry>>>,
 }
@@ -251,10 +252,16 @@ impl Registry {
             old.dropped.store(true, Ordering::Release);
             successor.tables[old.id as usize] = Arc::new(Table::tombstone(old.id, &old.name));
             let id = successor.tables.len() as u32;
-            successor.tables.push(Arc::new(Table { id, ..copy }));
+            let series_memory = SeriesMemory::part_of(&self.series_total);
+            successor.tables.push(Arc::new(Table { id, series_memory, ..copy }));
             successor.indices.insert(old.name.clone(), id);
         }
-        Self { list: successor.into(), watch: self.watch.clone(), ..Self::default() }
+        Self {
+            list: successor.into(),
+            watch: self.watch.clone(),
+            series_total: self.series_total.clone(),
+            ..Self::default()
+        }
     }
 
     /// The number of series in all tables.
@@ -302,7 +309,8 @@ impl Registry {
 
         let index = list.tables.len() as u32;
         let first_id = if self.stored.is_some() { FIRST_STAGING_ID } else { 0 };
-        let table = Arc::new(Table::new(first_id + index, name));
+        let series_memory = SeriesMemory::part_of(&self.series_total);
+        let table = Arc::new(Table { series_memory, ..Table::new(first_id + index, name) });
         list.tables.push(table.clone());
         list.indices.insert(name.clone(), index);
         table

@@ -37,6 +37,8 @@ pub(crate) enum RowError {
     Tags(#[from] TagsError),
     #[error("{0}; its writer must give it another name")]
     Name(NameError),
+    #[error("{TOO_MANY_SERIES}")]
+    TooManySeries,
 }
 
 /// Why a tag or field name is invalid.
@@ -52,8 +54,6 @@ pub(crate) enum NameError {
     Duplicate,
     #[error("its table would have more than {MAX_TAGS} different tags")]
     TooManyTags,
-    #[error("{TOO_MANY_SERIES}")]
-    TooManySeries,
 }
 
 /// Fills an empty batch with the first samples, and returns how many it has consumed.
@@ -146,7 +146,7 @@ fn add_row(
         return Err(RowError::Name(NameError::TooManyTags));
     }
     if !rows.table().has_memory_for(tags.iter().copied()) {
-        return Err(RowError::Name(NameError::TooManySeries));
+        return Err(RowError::TooManySeries);
     }
 
     let series = rows.series(tags.iter().copied());

@@ -50,8 +50,8 @@ pub fn add(
     if !rows.table().has_memory_for(pairs.clone()) {
         return Err(JsonError::Member {
             member: member_path(prefix, "tags"),
-            expected: "those of an earlier point".into(),
-            found: format!("new ones, but {TOO_MANY_SERIES}"),
+            expected: "a known series".into(),
+            found: format!("a new one, and {TOO_MANY_SERIES}"),
         });
     }
 

@@ -193,9 +193,9 @@ impl RecorderWorker {
 }
 
 /// The problem to report for a sample that gives no row. Once a topic has rejected a sample, only
-/// invalid names are still reported.
+/// what its writer can change is still reported.
 fn row_problem(topic: &TopicRecorder, error: &RowError) -> Option<String> {
-    if topic.stats.rejected > 0 && !matches!(error, RowError::Name(_)) {
+    if topic.stats.rejected > 0 && !matches!(error, RowError::Name(_) | RowError::TooManySeries) {
         return None;
     }
     Some(format!("topic \"{}\": a sample is not recorded: {error}", topic.stats.topic))

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use smallvec::SmallVec;
 use tidewire_store::{Batch, Value};
-use tidewire_table::Table;
+use tidewire_table::{TOO_MANY_SERIES, Table};
 
 use super::{FileColumn, RowSink, value_text};
 use crate::PROGRESS_INTERVAL;
@@ -74,7 +74,12 @@ impl RowSink<'_> {
             }
         }
 
-        let series = rows.series(tags.iter().map(|(name, tag)| (*name, &**tag)));
+        let tags = tags.iter().map(|(name, tag)| (*name, &**tag));
+        if !rows.table().has_memory_for(tags.clone()) {
+            rows.cancel();
+            return Err(RowsError::file(self.path, TOO_MANY_SERIES).into());
+        }
+        let series = rows.series(tags);
         if self.ties != Some(TiePolicy::KeepAsEvents) {
             let unique_time =
                 self.unique_times.assign(series, time).map_err(|error| match error {

@@ -3,6 +3,7 @@
 
 use tidewire_csv::CsvError;
 use tidewire_line::shown;
+use tidewire_table::TOO_MANY_SERIES;
 
 use super::datatype::ExpectedValue;
 use crate::rows::common::{POINT_WITHOUT_TIME, TOO_MANY_TAGS};
@@ -43,6 +44,8 @@ pub enum AnnotatedRowError {
     NulInTag(String),
     #[error("{TOO_MANY_TAGS}")]
     TooManyTags,
+    #[error("{TOO_MANY_SERIES}")]
+    TooManySeries,
     #[error("`{}` of `{}` is not {expected}", shown(text), shown(field))]
     InvalidValue { text: String, field: String, expected: ExpectedValue },
     #[error("{POINT_WITHOUT_TIME}")]

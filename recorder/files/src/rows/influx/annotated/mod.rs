@@ -203,6 +203,9 @@ impl PendingBatch {
         if !rows.table().takes(point.tags.iter().map(|(name, _)| *name)) {
             return Err(AnnotatedRowError::TooManyTags);
         }
+        if !rows.table().has_memory_for(point.tags.iter().map(|(name, tag)| (*name, &**tag))) {
+            return Err(AnnotatedRowError::TooManySeries);
+        }
 
         for (name, cell) in &point.fields {
             let value = cell.value();

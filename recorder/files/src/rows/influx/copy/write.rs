@@ -1,6 +1,7 @@
 //! Writes the rows that InfluxDB sends for a time window to the recording, in batches.
 
 use tidewire_store::{Batch, Kind, Store, TableName, Value};
+use tidewire_table::TOO_MANY_SERIES;
 
 use super::response::{ResponseCell, ResponseSeries, unexpected};
 use super::schema::RemoteField;
@@ -52,6 +53,9 @@ impl<'a> WindowWriter<'a> {
             let what =
                 "a table cannot have more than 1,024 tags, a tag named `time`, or a NUL in a tag";
             return Err(CopyError::Refused(what.to_owned()));
+        }
+        if !rows.table().has_memory_for(tags.clone()) {
+            return Err(CopyError::Refused(TOO_MANY_SERIES.to_owned()));
         }
 
         let columns: Vec<usize> =
