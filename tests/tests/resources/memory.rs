@@ -231,7 +231,23 @@ fn a_table_refuses_new_series_beyond_its_memory_and_takes_the_others() {
 
     assert_eq!(refusals.len(), 3, "{refusals:?}");
     for (status, body) in refusals {
-        assert!(status == 400 && body.contains("as a field instead of a tag"), "{status} {body}");
+        assert!(status == 400 && body.contains("a field instead of a tag"), "{status} {body}");
     }
     server.write_lines(line(7) + "other,id=1 price=1\n");
+}
+
+#[test]
+fn a_result_with_more_series_than_fit_into_memory_is_refused() {
+    let sandbox = Sandbox::new();
+    let mut command = sandbox.command("serve --json -d plant --http 127.0.0.1:0");
+    let server = Server::start(command.env("TIDEWIRE_MEMORY", "64MiB"));
+    let lines: String = (0..20_000).map(|id| format!("orders,id={id} price=1 1\n")).collect();
+    server.write_lines(lines);
+    let ask = |limit: &str| {
+        let statement = format!("SELECT last(price) FROM orders GROUP BY id {limit}");
+        server.call("POST /query", &["Content-Type: application/vnd.influxql"], statement).1
+    };
+
+    assert!(ask("").contains("add SLIMIT"));
+    assert_eq!(ask("SLIMIT 100").matches("orders").count(), 100);
 }

@@ -4,9 +4,11 @@
 //! retention policies or two subqueries can have a measurement of the same name.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use crate::plan::filter::Filter;
 use crate::run::bind::BoundTable;
+use crate::run::filter::CandidateSeries;
 use crate::source::Table;
 
 /// A table with its measurement's name, ready to be read.
@@ -23,12 +25,6 @@ pub(crate) struct SeriesGroup {
     pub members: Vec<GroupMember>,
 }
 
-impl SeriesGroup {
-    fn key(&self) -> (&str, &[String]) {
-        (&self.measurement, &self.tag_values)
-    }
-}
-
 /// The series that one table contributes to a group.
 pub(crate) struct GroupMember {
     /// An index into the query's open tables.
@@ -38,47 +34,81 @@ pub(crate) struct GroupMember {
     pub needs_row_filter: bool,
 }
 
-/// Groups the series that may pass the filter. The groups are sorted by measurement and tags.
-pub(crate) fn group_series(
-    tables: &[OpenTable<'_>],
-    filter: &Filter,
-    group_tags: &[String],
-) -> Vec<SeriesGroup> {
-    let mut groups = Vec::new();
-    for (table_index, OpenTable { name, bound }) in tables.iter().enumerate() {
-        let tags = GroupTags::new(bound.table, group_tags);
-        let mut candidates = filter.candidates(bound);
-        // The sort is stable, so the series of a group stay ascending, as scans require.
-        candidates.sort_by(|a, b| tags.compare(a.series, b.series));
-
-        for run in candidates.chunk_by(|a, b| tags.compare(a.series, b.series).is_eq()) {
-            let member = GroupMember {
-                table: table_index,
-                series: run.iter().map(|candidate| candidate.series).collect(),
-                needs_row_filter: run.iter().any(|candidate| candidate.needs_row_filter),
-            };
-            groups.push(SeriesGroup {
-                measurement: name.clone(),
-                tag_values: tags.values(run[0].series).map(str::to_owned).collect(),
-                members: vec![member],
-            });
-        }
-    }
-    if tables.len() > 1 {
-        merge_equal_groups(&mut groups);
-    }
-    groups
+/// The series of one table that are in the same group.
+struct SeriesRun {
+    table: usize,
+    /// Their positions among the sorted candidates of that table.
+    positions: Range<usize>,
 }
 
-fn merge_equal_groups(groups: &mut Vec<SeriesGroup>) {
-    groups.sort_by(|a, b| a.key().cmp(&b.key()));
-    groups.dedup_by(|next, kept| {
-        let is_same = next.key() == kept.key();
-        if is_same {
-            kept.members.append(&mut next.members);
+/// The series that may pass a filter, sorted into groups. There may be millions of groups, so each
+/// is built only when it is needed.
+pub(crate) struct Grouping<'a> {
+    tables: Vec<GroupedTable<'a>>,
+    /// These are sorted by measurement and tags.
+    runs: Vec<SeriesRun>,
+}
+
+struct GroupedTable<'a> {
+    name: &'a str,
+    tags: GroupTags<'a>,
+    candidates: Vec<CandidateSeries>,
+}
+
+impl<'a> Grouping<'a> {
+    pub fn new(open_tables: &'a [OpenTable<'_>], filter: &Filter, group_tags: &[String]) -> Self {
+        let mut tables = Vec::new();
+        let mut runs = Vec::new();
+        for OpenTable { name, bound } in open_tables {
+            let tags = GroupTags::new(bound.table, group_tags);
+            let mut candidates = filter.candidates(bound);
+            // The sort is stable, so the series of a group stay ascending, as scans require.
+            candidates.sort_by(|a, b| tags.compare(a.series, b.series));
+
+            let mut start = 0;
+            for run in candidates.chunk_by(|a, b| tags.compare(a.series, b.series).is_eq()) {
+                runs.push(SeriesRun { table: tables.len(), positions: start..start + run.len() });
+                start += run.len();
+            }
+            tables.push(GroupedTable { name, tags, candidates });
         }
-        is_same
-    });
+        if tables.len() > 1 {
+            runs.sort_by(|a, b| a.compare(b, &tables));
+        }
+        Self { tables, runs }
+    }
+
+    pub fn groups(&self) -> impl Iterator<Item = SeriesGroup> {
+        let tables = &self.tables[..];
+        let is_same_group =
+            move |a: &SeriesRun, b: &SeriesRun| a.table != b.table && a.compare(b, tables).is_eq();
+        self.runs.chunk_by(is_same_group).map(move |runs| SeriesGroup {
+            measurement: tables[runs[0].table].name.to_owned(),
+            tag_values: runs[0].tag_values(tables).map(str::to_owned).collect(),
+            members: runs.iter().map(|run| run.member(tables)).collect(),
+        })
+    }
+}
+
+impl SeriesRun {
+    fn tag_values<'t>(&self, tables: &'t [GroupedTable<'_>]) -> impl Iterator<Item = &'t str> {
+        let GroupedTable { tags, candidates, .. } = &tables[self.table];
+        tags.values(candidates[self.positions.start].series)
+    }
+
+    fn compare(&self, other: &Self, tables: &[GroupedTable<'_>]) -> Ordering {
+        let by_name = tables[self.table].name.cmp(tables[other.table].name);
+        by_name.then_with(|| self.tag_values(tables).cmp(other.tag_values(tables)))
+    }
+
+    fn member(&self, tables: &[GroupedTable<'_>]) -> GroupMember {
+        let candidates = &tables[self.table].candidates[self.positions.clone()];
+        GroupMember {
+            table: self.table,
+            series: candidates.iter().map(|candidate| candidate.series).collect(),
+            needs_row_filter: candidates.iter().any(|candidate| candidate.needs_row_filter),
+        }
+    }
 }
 
 /// The tags of GROUP BY in one table.

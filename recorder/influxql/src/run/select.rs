@@ -4,6 +4,8 @@
 //! then grouped by measurement and by the tags of `GROUP BY`, and each group that has rows becomes
 //! one series of the result.
 
+use tidewire_memory::Share;
+
 use crate::error::QueryError;
 use crate::plan::SelectPlan;
 use crate::plan::input::Input;
@@ -11,12 +13,20 @@ use crate::plan::times::TimeRange;
 use crate::result::Series;
 use crate::run::bind::BoundTable;
 use crate::run::calls::{CallEvaluator, with_lookback};
-use crate::run::group::{OpenTable, SeriesGroup, group_series};
+use crate::run::group::{Grouping, OpenTable, SeriesGroup};
 use crate::run::raw::{MemoryLimits, read_raw_rows};
 use crate::run::rows::{join_by_time, memory_bytes};
 use crate::run::series::has_rows;
 use crate::run::subquery::SubqueryTable;
 use crate::value::Value;
+
+/// What the series of a result may take beside their values, which have a limit of their own.
+const SERIES_MEMORY: Share = Share::one_in(8);
+
+/// What a series takes without its tags, and what each tag adds beside its text. Most of it is small
+/// allocations.
+const BYTES_PER_SERIES: usize = 400;
+const BYTES_PER_TAG: usize = 100;
 
 /// What the caller imposes on a query, or an outer query on its subquery.
 pub(super) struct OuterConstraints<'a> {
@@ -55,6 +65,7 @@ pub(super) fn run_select(
         constraints: OuterConstraints { times, group_tags, ..*outer },
         used_rows: 0,
         used_bytes: 0,
+        series_bytes: 0,
     };
     builder.build()
 }
@@ -118,6 +129,7 @@ struct ResultBuilder<'a> {
     constraints: OuterConstraints<'a>,
     used_rows: usize,
     used_bytes: usize,
+    series_bytes: usize,
 }
 
 impl ResultBuilder<'_> {
@@ -129,7 +141,8 @@ impl ResultBuilder<'_> {
         let counts_groups = plan.slimit > 0 || plan.soffset > 0;
         let mut measurement = String::new();
         let mut group_count = 0;
-        for group in group_series(self.tables, &plan.filter, self.constraints.group_tags) {
+        let grouping = Grouping::new(self.tables, &plan.filter, self.constraints.group_tags);
+        for group in grouping.groups() {
             if measurement != group.measurement {
                 measurement.clone_from(&group.measurement);
                 group_count = 0;
@@ -147,6 +160,7 @@ impl ResultBuilder<'_> {
             }
             if !cells.is_empty() {
                 self.charge(&cells)?;
+                self.charge_series(&group)?;
                 result.push(self.series_of(group, cells));
             }
         }
@@ -209,6 +223,19 @@ impl ResultBuilder<'_> {
         self.used_bytes += memory_bytes(cells) + header_bytes;
         if self.used_bytes > self.constraints.max_bytes {
             return Err(QueryError::TooLong { most: self.constraints.max_bytes });
+        }
+        Ok(())
+    }
+
+    fn charge_series(&mut self, group: &SeriesGroup) -> Result<(), QueryError> {
+        let tag_bytes: usize =
+            group.tag_values.iter().map(|value| BYTES_PER_TAG + value.len()).sum();
+        self.series_bytes += BYTES_PER_SERIES + tag_bytes;
+        if self.series_bytes > SERIES_MEMORY.bytes() {
+            return Err(QueryError::new(
+                "the result would have more series than fit into the memory limit",
+                "group by fewer tags, or add SLIMIT",
+            ));
         }
         Ok(())
     }
