@@ -147,10 +147,11 @@ impl Cluster {
         self.address
     }
 
-    /// Whether this recorder has received a snapshot. The store then has to be closed, and reopened
-    /// after [`Self::prepare`].
+    /// Whether this recorder has received a snapshot, or was deposed while it sent one. The store
+    /// then has to be closed, and reopened after [`Self::prepare`].
     pub fn is_replaced(&self) -> bool {
         self.recorder.is_replaced.load(Ordering::Acquire)
+            || self.recorder.has_lost_replication_stream()
     }
 
     /// Whether another recorder declared this one dead while it was suspended. Its participant on
@@ -192,6 +193,7 @@ impl Cluster {
             // The channel has closed although Raft's task has reported no end.
             Ok(()) if metrics.has_changed().is_err() => "it has panicked".to_owned(),
             Ok(()) | Err(Fatal::Stopped) => return None,
+            Err(_) if self.recorder.has_lost_replication_stream() => return None,
             Err(error) => error.to_string(),
         };
         Some(format!(

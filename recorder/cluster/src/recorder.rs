@@ -228,6 +228,16 @@ impl Recorder {
         metrics.borrow().running_state.is_err()
     }
 
+    /// Whether Raft has stopped for no fault of the recording, so that reopening is the remedy.
+    ///
+    /// In openraft 0.9, the stream to a follower ends when it hears of a later term. If the deposed
+    /// leader orders a snapshot for that follower before it has heard too, that counts as fatal.
+    pub fn has_lost_replication_stream(&self) -> bool {
+        let metrics = self.raft.metrics();
+        let state = &metrics.borrow().running_state;
+        state.as_ref().is_err_and(|error| error.to_string().contains("replication channel closed"))
+    }
+
     pub fn membership(&self) -> Arc<StoredMembership<u64, BasicNode>> {
         self.raft.server_metrics().borrow().membership_config.clone()
     }
