@@ -150,11 +150,13 @@ fn our_types_reach_a_cyclone_reader_with_the_bytes_we_record() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
     let domain = free_domain();
+    let mut recorder = record(domain, "vibration", &dir, None);
+    let pump = Pump::start(domain, "plant/pump1");
+    // The subscriber could otherwise have all its samples before the recorder has found the pump.
+    until("the pump is recorded", || recorded::count(&dir, "vibration") > 0);
+
     let subscriber = Peer::cyclone("sub", domain, "vibration", "Vibration", COUNT);
     subscriber.event("ready", TIMEOUT);
-    let mut recorder = record(domain, "vibration", &dir, None);
-
-    let pump = Pump::start(domain, "plant/pump1");
     let received = payloads(&subscriber, "received");
     pump.finish();
     recorder.stop(libc::SIGINT);
