@@ -14,7 +14,7 @@ use tidewire_store::correction::{Action, Correction};
 use tidewire_store::deletion::{Deletion, Term, Text};
 use tidewire_store::replication::checksum::GroupComparison;
 use tidewire_store::replication::{ClusterServices, PlacementChange};
-use tidewire_store::{Kind, ReadRequest, Store, StoreOptions, TableName, Value};
+use tidewire_store::{Kind, ReadRequest, Rollup, Store, StoreOptions, TableName, Value};
 
 use crate::{Node, able_members, until};
 
@@ -54,19 +54,23 @@ impl Group {
     /// Starts a group with the volume, and returns it with the indexes of the volume's replicas.
     fn with_volume(size: usize, copies: usize) -> (Self, Vec<usize>) {
         let mut group = Self::start(size);
-        let setting = PlacementChange::All { copies: Some(copies), after_s: None };
-        group.services(0).placement.change_placement(setting).unwrap();
         for table in ["oven", "scrap"] {
             group.write(0, table, 0);
         }
-        until("it begins", || group.services(0).replication.volumes.begin_volume(VOLUME_END));
-        group.until("all know it, and only the replicas have it", |group| {
+        group.begin_volume(copies);
+        let holders = group.holders();
+        (group, holders)
+    }
+
+    fn begin_volume(&mut self, copies: usize) {
+        let setting = PlacementChange::All { copies: Some(copies), after_s: None };
+        self.services(0).placement.change_placement(setting).unwrap();
+        until("it begins", || self.services(0).replication.volumes.begin_volume(VOLUME_END));
+        self.until("all know it, and only the replicas have it", |group| {
             let knows_it = |index| !group.node(index).store.volumes().is_empty();
             group.running().all(knows_it) && group.holders().len() == copies
         });
-        group.await_no_moves();
-        let holders = group.holders();
-        (group, holders)
+        self.await_no_moves();
     }
 
     /// Returns a group in which the only copy has missed a `DROP` and will get a snapshot. The
@@ -156,10 +160,14 @@ impl Group {
     }
 
     fn write(&self, index: usize, table: &str, start: i64) {
+        self.write_table(index, &TableName::new(table), start);
+    }
+
+    fn write_table(&self, index: usize, table: &TableName, start: i64) {
         let store = &self.node(index).store;
         until("the rows are written", || {
             let mut batch = store.batch();
-            let rows = batch.rows(&TableName::new(table));
+            let rows = batch.rows(table);
             let column = rows.column("value", Kind::Integer);
             for line in LINES {
                 let series = rows.series([("line", line)]);
@@ -368,6 +376,23 @@ fn a_recorder_keeps_no_copy_that_is_ahead_of_it() {
 
     group.until("the volume has moved", |group| group.holders() == [heir]);
     group.assert_lines("oven", &LINES);
+}
+
+#[test]
+fn rows_of_rollups_count_once_as_not_compared_wherever_they_are() {
+    let mut group = Group::start(3);
+    let rollup = Rollup::new("oven", 1).table(&TableName::new("oven"));
+    group.write(0, "oven", 0);
+    group.write_table(0, &rollup, 0);
+    group.write_table(0, &rollup, VOLUME_END);
+    let assert_counts = |result: GroupComparison| {
+        let counts = [result.comparison.rows, result.uncompared_rows, result.rollup_rows];
+        assert_eq!(counts, [3, 6, 6].map(|lines| lines * ROWS as u64), "{result:?}");
+    };
+    assert_counts(group.compare());
+
+    group.begin_volume(2);
+    assert_counts(group.compare());
 }
 
 #[test]

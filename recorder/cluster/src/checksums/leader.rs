@@ -131,7 +131,7 @@ async fn run_round(
     let header = CommandHeader { checksum: Some(order.into()), ..CommandHeader::default() };
     recorder.submit(header, Vec::new()).await?;
 
-    let (collected, collected_parts) = round.collect_all(announced, &scope).await;
+    let (collected, collected_parts) = round.collect_all(announced).await;
     let mut result = verdict::compare(&collected, voters.len(), &scope);
     let mut verdicts = BTreeMap::new();
     for address in collected.keys() {
@@ -217,7 +217,6 @@ impl ChecksumRound<'_> {
     async fn collect_all(
         &mut self,
         announced: Vec<String>,
-        scope: &Scope,
     ) -> (ChecksumsByReplica, PartsByReplica) {
         let mut collected = ChecksumsByReplica::new();
         let mut collected_parts = PartsByReplica::new();
@@ -229,9 +228,7 @@ impl ChecksumRound<'_> {
                     continue;
                 }
             }
-            if scope.start > i64::MIN
-                && let Some(parts) = self.collect_parts(&address).await
-            {
+            if let Some(parts) = self.collect_parts(&address).await {
                 collected_parts.insert(address, parts);
             }
         }

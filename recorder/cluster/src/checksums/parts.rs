@@ -41,6 +41,10 @@ pub fn compare(
     for volume in [None].into_iter().chain(volumes.keys().copied().map(Some)) {
         let facts = volume.map(|id| &volumes[&id]);
         let copies = copies_of(collected, volume);
+        let rollup_rows = rollup_rows_of(&copies);
+        result.rollup_rows += rollup_rows;
+        result.uncompared_rows += rollup_rows;
+
         let exact: ChecksumsByReplica = copies
             .iter()
             .filter(|(_, part)| part.is_exact)
@@ -97,6 +101,12 @@ fn copies_of(collected: &PartsByReplica, volume: Option<u64>) -> BTreeMap<&Strin
         copies.extend(parts.iter().find(|part| part.volume == volume).map(|part| (address, part)));
     }
     copies
+}
+
+/// A copy that is not exact may have rows of other parts, so it counts only for want of a better one.
+fn rollup_rows_of(copies: &BTreeMap<&String, &PartChecksums>) -> u64 {
+    let best = copies.values().max_by_key(|part| (part.is_exact, part.rollup_rows));
+    best.map_or(0, |part| part.rollup_rows)
 }
 
 fn rows_of(part: &PartChecksums) -> u64 {

@@ -60,7 +60,9 @@ fn await_report(client: &Client, progress: &mut Progress) -> anyhow::Result<Comp
     }
 }
 
-fn print_comparison(GroupComparison { comparison, uncompared_rows, .. }: &GroupComparison) {
+fn print_comparison(
+    GroupComparison { comparison, uncompared_rows, rollup_rows, .. }: &GroupComparison,
+) {
     let group = plain(&comparison.group);
     let replicas = output::number(comparison.compared.len() as u64, "replica");
     let unit = if comparison.differences.is_empty() { "row" } else { "other row" };
@@ -74,11 +76,19 @@ fn print_comparison(GroupComparison { comparison, uncompared_rows, .. }: &GroupC
         output::say(&format!("group {group}: {}", describe_difference(difference)));
     }
 
-    if *uncompared_rows > 0 {
+    if *rollup_rows > 0 {
+        output::note(&format!(
+            "group {group}: {} of rollups could not be compared, since each replica maintains parts \
+             of them itself; `tidewire verify` checks their files",
+            output::number(*rollup_rows, "row")
+        ));
+    }
+    let other_rows = uncompared_rows.saturating_sub(*rollup_rows);
+    if other_rows > 0 {
         output::note(&format!(
             "group {group}: {} could not be compared, for want of a second copy that can be read \
              now; `tidewire verify` checks their files",
-            output::number(*uncompared_rows, "row")
+            output::number(other_rows, "row")
         ));
     }
     if let Some(from) = comparison.from_ns {

@@ -108,15 +108,18 @@ impl Comparison {
 pub struct GroupComparison {
     #[serde(flatten)]
     pub comparison: Comparison,
-    /// The rows and samples of skipped tables, and of volumes of which fewer than two copies were
-    /// read.
+    /// The rows and samples of skipped tables, of rollups, and of volumes of which fewer than two
+    /// copies were read.
     #[serde(default)]
     pub uncompared_rows: u64,
+    /// How many of those are known to be rows of rollups.
+    #[serde(default)]
+    pub rollup_rows: u64,
 }
 
 impl From<Comparison> for GroupComparison {
     fn from(comparison: Comparison) -> Self {
-        Self { comparison, uncompared_rows: 0 }
+        Self { comparison, ..Self::default() }
     }
 }
 

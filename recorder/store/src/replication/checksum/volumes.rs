@@ -5,14 +5,16 @@
 //! of its own. A part is a volume, or the late data that is in no volume yet.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use tidewire_table::ReadRequest;
 
 use super::{Checksum, ReplicaSnapshot, Selection};
 use crate::base::StoreError;
-use crate::index::{Entry, VolumeState, Volumes};
-use crate::rows::{Parts, Tables};
+use crate::index::{Entry, Rollup, VolumeState, Volumes};
+use crate::rows::{Parts, Tables, table_error};
 
 /// What one replica has of one part of the old data.
 #[doc(hidden)]
@@ -24,6 +26,9 @@ pub struct PartChecksums {
     /// This is `false` while some of the part's data is not yet divided from that of another.
     pub is_exact: bool,
     pub checksums: Vec<Checksum>,
+    /// Its rows of rollups, of any time. They have no checksums, and are counted only for a user.
+    #[serde(default)]
+    pub rollup_rows: u64,
 }
 
 /// The volumes that a replica had throughout the taking of a snapshot.
@@ -59,22 +64,19 @@ impl OwnVolumes {
 }
 
 impl ReplicaSnapshot {
-    /// Reads the data before the agreed start, part by part. The volumes in this replica's tier are
-    /// included if `reads_tier` is set, and if they can be read.
+    /// Reads the data before the agreed start, part by part. If a user has asked, it also reads the
+    /// volumes in this replica's tier where it can, and counts the rows of rollups.
     ///
     /// # Errors
     /// It fails like [`Self::checksums`].
     #[doc(hidden)]
     pub fn part_checksums(
         &self,
-        reads_tier: bool,
+        is_for_user: bool,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<Vec<PartChecksums>, StoreError> {
-        if self.agreed_start == i64::MIN {
-            return Ok(Vec::new());
-        }
         let OwnVolumes { on_disk, undivided, in_tier } = &self.own_volumes;
-        let read = |volume, is_exact| self.read_part(volume, is_exact, is_cancelled);
+        let read = |volume, is_exact| self.read_part(volume, is_exact, is_for_user, is_cancelled);
 
         let mut parts = vec![read(None, undivided.is_empty())?];
         for id in on_disk {
@@ -82,7 +84,7 @@ impl ReplicaSnapshot {
             let is_exact = undivided.first().is_none_or(|first| id < first);
             parts.push(read(Some(*id), is_exact)?);
         }
-        for id in in_tier.iter().filter(|_| reads_tier) {
+        for id in in_tier.iter().filter(|_| is_for_user) {
             // A later deletion replaces objects, so a failure is no sign of damage.
             match read(Some(*id), true) {
                 Ok(part) => parts.push(part),
@@ -96,6 +98,7 @@ impl ReplicaSnapshot {
         &self,
         volume: Option<u64>,
         is_exact: bool,
+        counts_rollups: bool,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<PartChecksums, StoreError> {
         let selection = Selection {
@@ -104,9 +107,31 @@ impl ReplicaSnapshot {
             start: i64::MIN,
             end: Some(self.agreed_start),
         };
-        let checksums = self.read(&selection, is_cancelled)?;
-        Ok(PartChecksums { volume, is_exact, checksums })
+        let mut part = PartChecksums { volume, is_exact, ..PartChecksums::default() };
+        if self.agreed_start > i64::MIN {
+            part.checksums = self.read(&selection, is_cancelled)?;
+        }
+        if counts_rollups {
+            part.rollup_rows = count_rollup_rows(&selection.tables, is_cancelled)?;
+        }
+        Ok(part)
     }
+}
+
+fn count_rollup_rows(tables: &Tables, is_cancelled: &dyn Fn() -> bool) -> Result<u64, StoreError> {
+    let all_times = i64::MIN..=i64::MAX;
+    let mut rows = 0;
+    for name in tables.catalog().tables.iter().filter(|name| Rollup::is_one(name)) {
+        let Some(view) = tables.view(name, &all_times)? else { continue };
+        let mut series = view.series_in(&all_times);
+        view.all_series().sort(&mut series);
+        let read = view.read(&ReadRequest::new(&series, &[]), &mut |_, piece| {
+            rows += piece.times.len() as u64;
+            if is_cancelled() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        });
+        read.map_err(table_error)?;
+    }
+    Ok(rows)
 }
 
 fn rows_of_part(all: &Tables, part: Option<u64>) -> Tables {
