@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use openraft::error::Fatal;
 use openraft::{BasicNode, StoredMembership};
 use parking_lot::{Mutex, RwLock};
 use tidewire_store::replication::shards::Service;
@@ -229,13 +230,10 @@ impl Recorder {
     }
 
     /// Whether Raft has stopped for no fault of the recording, so that reopening is the remedy.
-    ///
-    /// In openraft 0.9, the stream to a follower ends when it hears of a later term. If the deposed
-    /// leader orders a snapshot for that follower before it has heard too, that counts as fatal.
     pub fn has_lost_replication_stream(&self) -> bool {
         let metrics = self.raft.metrics();
         let state = &metrics.borrow().running_state;
-        state.as_ref().is_err_and(|error| error.to_string().contains("replication channel closed"))
+        state.as_ref().is_err_and(is_lost_replication_stream)
     }
 
     pub fn membership(&self) -> Arc<StoredMembership<u64, BasicNode>> {
@@ -289,11 +287,16 @@ impl Recorder {
         std::fs::remove_file(file)
     }
 
-    /// Waits a moment for this recorder to apply its leader's log.
-    pub async fn catch_up_briefly(&self) {
-        if let Some(last) = self.leader_last_index().await {
-            self.wait_applied(last, APPLY_TIMEOUT).await;
-        }
+    /// Waits a moment for this recorder to apply all that its leader has now. Returns `false` if
+    /// there is no leader, or if that takes too long.
+    pub async fn catch_up_briefly(&self) -> bool {
+        let Some(last) = self.leader_last_index().await else { return false };
+        self.wait_applied(last, APPLY_TIMEOUT).await.is_some()
+    }
+
+    /// Blocks on [`Self::catch_up_briefly`].
+    pub fn catch_up_blocking(self: &Arc<Self>) -> bool {
+        self.block_on(|recorder| async move { recorder.catch_up_briefly().await }) == Some(true)
     }
 
     pub fn leader(&self) -> Option<Leader> {
@@ -329,6 +332,9 @@ impl Recorder {
         if let Err(error) = &metrics.running_state {
             if self.is_replaced.load(Ordering::Acquire) {
                 return Some("this recorder is opening the files that its group has sent".into());
+            }
+            if is_lost_replication_stream(error) {
+                return Some("this recorder is reopening after a change of leader".into());
             }
             return Some(format!("this recorder has stopped replicating: {error}"));
         }
@@ -376,4 +382,12 @@ impl Recorder {
     {
         self.link.start(work(self.clone())).recv().ok()
     }
+}
+
+/// In openraft 0.9, the stream to a follower ends when it hears of a later term. If the deposed
+/// leader orders a snapshot for that follower before it has heard too, that counts as an error of
+/// the storage. Only its text tells it from a real one.
+fn is_lost_replication_stream(fatal: &Fatal<u64>) -> bool {
+    let Fatal::StorageError(error) = fatal else { return false };
+    error.to_string().contains("replication channel closed")
 }

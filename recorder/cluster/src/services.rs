@@ -145,10 +145,7 @@ impl ReplicatedLog for RunningServices {
     }
 
     fn catch_up(&self) {
-        let last = self.0.block_on(|recorder| async move { recorder.leader_last_index().await });
-        if let Some(last) = last.flatten() {
-            self.wait_for(last);
-        }
+        self.0.catch_up_blocking();
     }
 
     fn require_current(&self) -> Result<(), StoreError> {

@@ -15,7 +15,7 @@ use tidewire_store::volumes::{Item, RemoteFile, RemoteFiles, Volume};
 use tidewire_store::{Store, StoreError};
 
 use super::history::{LoggedRewrite, RewriteHistory, Unrepeatable};
-use crate::recorder::{APPLY_TIMEOUT, Recorder};
+use crate::recorder::Recorder;
 use crate::snapshot::{ScratchFolder, SetAside};
 
 #[derive(Debug, thiserror::Error)]
@@ -112,7 +112,7 @@ impl<'a> OwnCopy<'a> {
     /// After a snapshot the recording may contain entries that the history does not have yet, and
     /// so may the copy. All of them are committed, so the leader has them.
     fn catch_up(&self) -> Result<(), OwnCopyError> {
-        if self.recorder.await_leader_log() { Ok(()) } else { Err(OwnCopyError::Lagging) }
+        if self.recorder.catch_up_blocking() { Ok(()) } else { Err(OwnCopyError::Lagging) }
     }
 
     fn missed(&self, history: &RewriteHistory) -> Result<Vec<LoggedRewrite>, OwnCopyError> {
@@ -163,15 +163,6 @@ fn as_remote_files(listed: Vec<(Item, fs::File)>, dir: &Path) -> RemoteFiles {
 }
 
 impl Recorder {
-    /// Blocks until this recorder has applied all that the leader has now. Returns `false` if there
-    /// is no leader, or if that takes too long.
-    pub(super) fn await_leader_log(self: &Arc<Self>) -> bool {
-        let applied = self.block_on(|recorder| async move {
-            recorder.wait_applied(recorder.leader_last_index().await?, APPLY_TIMEOUT).await
-        });
-        applied.flatten().is_some()
-    }
-
     /// Gives up the copies that are set aside for which `is_spare` holds, and removes the
     /// recordings that have no others.
     pub fn release_own_copies(&self, is_spare: impl Fn(u64) -> bool) -> io::Result<()> {

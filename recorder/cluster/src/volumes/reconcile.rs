@@ -175,7 +175,7 @@ fn obtain(
             check_space_for_tiered(store, &files)?;
             // The peer may be ahead by a deletion, and its copy would then differ from the others
             // at this recorder's entry. Once that is applied here, the count has changed.
-            if !recorder.await_leader_log() {
+            if !recorder.catch_up_blocking() {
                 return Err(ReconcileError::Lagging);
             }
             store.restore_volume(id, &files, change_count)?;
