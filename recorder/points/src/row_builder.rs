@@ -17,7 +17,7 @@ use std::borrow::Cow;
 use std::convert::Infallible;
 
 use hashbrown::HashMap;
-use tidewire_table::{Batch, TIME};
+use tidewire_table::{Batch, SeriesRefusal, TIME};
 
 use crate::heads::{HeadCache, NEW_HEADS_PER_FLUSH, NewHead, WireFormat};
 use crate::row::{CurrentPoint, RowWriter, Shape};
@@ -86,10 +86,7 @@ pub fn is_valid_measurement(name: &str) -> bool {
 pub enum SeriesError<E> {
     /// The format's parser has rejected the tags.
     InvalidTags(E),
-    /// The table would have more than [`tidewire_table::MAX_TAGS`] different tags.
-    TooManyTags,
-    /// The table has no memory for another series.
-    TooManySeries,
+    Refused(SeriesRefusal),
 }
 
 /// A fast path gives up on a point. The slow path will read it again, and explain any error.
@@ -274,13 +271,8 @@ impl<'a> RowBuilder<'a> {
             decode_tags().map_err(SeriesError::InvalidTags)?
         };
         let rows = self.batch.at(shape.batch_index);
-        if !rows.table().takes(tags.iter().map(|(name, _)| name.as_ref())) {
-            return Err(SeriesError::TooManyTags);
-        }
         let pairs = tags.iter().map(|(name, value)| (name.as_ref(), value.as_ref()));
-        if !rows.table().has_memory_for(pairs.clone()) {
-            return Err(SeriesError::TooManySeries);
-        }
+        rows.table().admit(pairs.clone()).map_err(SeriesError::Refused)?;
         let series = rows.series(pairs);
         if is_untagged {
             shape.untagged_series = Some(series);

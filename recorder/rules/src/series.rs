@@ -3,7 +3,7 @@
 //! A series is a combination of tags, and has a small ID within its table. Whatever depends only on
 //! tags is worked out once for each series, and cached by that ID.
 
-use tidewire_table::{Series, Table};
+use tidewire_table::{Series, SeriesRefusal, Table};
 
 /// The names and values of a series' tags.
 pub(crate) type Tags = Vec<(String, String)>;
@@ -62,6 +62,12 @@ pub(crate) fn read_tags(table: &Table, series: u32) -> Tags {
 
 pub(crate) fn borrow_tags(tags: &Tags) -> impl Iterator<Item = (&str, &str)> + Clone {
     tags.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+}
+
+/// Returns the ID of a series, which is created if it is new and the table has room for it.
+pub(crate) fn admit(table: &Table, tags: &Tags) -> Result<u32, SeriesRefusal> {
+    table.admit(borrow_tags(tags))?;
+    Ok(table.number(borrow_tags(tags)))
 }
 
 /// Returns the ID that a series of one table has in another, where it is created if necessary.

@@ -55,7 +55,7 @@ pub use registry::{MAX_TAGS, Registry, Table};
 pub use run::{Run, Span, combine, combine_fields, combine_in_parts, combine_in_slices, within};
 pub use schema::{Column, Field, Schema};
 pub use series::Series;
-pub use series_memory::TOO_MANY_SERIES;
+pub use series_memory::SeriesRefusal;
 pub use tidewire_text::Decimal;
 pub use view::{Layer, Piece, ReadRequest, TableView, Take};
 pub use watch::Columns;

@@ -20,7 +20,7 @@ use parking_lot::RwLock;
 use crate::name::TableName;
 use crate::schema::{Column, Schema};
 use crate::series::Series;
-use crate::series_memory::{SeriesMemory, SeriesTotal};
+use crate::series_memory::{SeriesMemory, SeriesRefusal, SeriesTotal, fill_of};
 use crate::watch::TableFilter;
 
 /// The most distinct tags of a table. Each costs memory in every series.
@@ -141,11 +141,23 @@ impl Table {
             || known + tags.filter(|tag| series.tag(tag).is_none()).count() <= MAX_TAGS
     }
 
-    /// Whether the series with these tags is known, or the memory limit allows for another one. Only
-    /// writers ask this: what is stored already is always read.
+    /// Checks a series against all limits. Every writer asks this before it adds one, while what is
+    /// stored already is always read.
+    ///
+    /// # Errors
+    /// The series is new, and the table has no room for it.
     #[doc(hidden)]
-    pub fn has_memory_for<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> bool {
-        self.series_memory.may_grow() || self.series.read().find(tags).is_some()
+    pub fn admit<'a>(
+        &self,
+        tags: impl Iterator<Item = (&'a str, &'a str)> + Clone,
+    ) -> Result<(), SeriesRefusal> {
+        if !self.takes(tags.clone().map(|(name, _)| name)) {
+            return Err(SeriesRefusal::TooManyTags);
+        }
+        if !self.series_memory.may_grow() && self.series.read().find(tags).is_none() {
+            return Err(SeriesRefusal::TooManySeries);
+        }
+        Ok(())
     }
 
     /// The number of the series with these tags, which is created if it is missing.
@@ -189,6 +201,8 @@ pub struct Registry {
     watch: Arc<OnceLock<TableFilter>>,
     scratch_count: AtomicU32,
     series_total: SeriesTotal,
+    /// Watched tables count apart, so that they still take the series that full stored tables have.
+    watched_total: SeriesTotal,
     /// The registry whose columns this one follows, if this is a [staging registry](Self::staging).
     stored: Option<RwLock<Arc<Registry>>>,
 }
@@ -260,6 +274,7 @@ impl Registry {
             list: successor.into(),
             watch: self.watch.clone(),
             series_total: self.series_total.clone(),
+            watched_total: self.watched_total.clone(),
             ..Self::default()
         }
     }
@@ -272,6 +287,12 @@ impl Registry {
         // No lock of a table is taken under that of the registry.
         drop(list);
         tables.iter().map(|table| table.series.read().len()).sum()
+    }
+
+    /// How much of their memory the series take. From 1 on, writers are refused new ones.
+    #[doc(hidden)]
+    pub fn series_fill(&self) -> f64 {
+        fill_of(&self.series_total).max(fill_of(&self.watched_total))
     }
 
     pub fn find(&self, name: &TableName) -> Option<Arc<Table>> {
@@ -338,7 +359,9 @@ impl Registry {
         let TableList { watched, watched_id_offset, .. } = &mut *list;
         let table = watched.entry(name.clone()).or_insert_with(|| {
             *watched_id_offset += 1;
-            Arc::new(Table { watched: true, ..Table::new(u32::MAX - *watched_id_offset, name) })
+            let id = u32::MAX - *watched_id_offset;
+            let series_memory = SeriesMemory::part_of(&self.watched_total);
+            Arc::new(Table { watched: true, series_memory, ..Table::new(id, name) })
         });
         Some(table.clone())
     }

@@ -11,14 +11,26 @@ const LIMIT: Share = Share::one_in(16);
 /// A table with a smaller index takes new series even if others have used up the limit.
 const SMALL_TABLE_BYTES: usize = 32 << 10;
 
-/// Why a writer is refused for which [`Table::has_memory_for`](crate::Table::has_memory_for) does
-/// not hold.
+/// Why a table [does not admit](crate::Table::admit) a writer's series.
 #[doc(hidden)]
-pub const TOO_MANY_SERIES: &str = "no more series fit into the memory limit: make what is unique to \
-    each row, such as an id, a field instead of a tag, or raise the limit";
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SeriesRefusal {
+    #[error("its table would have more than 1,024 different tags")]
+    TooManyTags,
+    #[error(
+        "no more series fit into the memory limit: make what is unique to each row, such as an id, \
+         a field instead of a tag, or raise the limit"
+    )]
+    TooManySeries,
+}
 
 /// The bytes of the series of several tables.
 pub(crate) type SeriesTotal = Arc<AtomicUsize>;
+
+/// A total as a fraction of the limit.
+pub(crate) fn fill_of(total: &SeriesTotal) -> f64 {
+    total.load(Ordering::Relaxed) as f64 / LIMIT.bytes() as f64
+}
 
 /// One table's part of a total, until it is dropped.
 #[derive(Debug, Default)]

@@ -3,7 +3,8 @@
 //! The nodes are mostly small scripts in a [`Sandbox`]. A step is a change that the resource
 //! manager reports, as `node setting value: reason`.
 
-use tidewire_tests::{Server, memory_kib};
+use tidewire_tests::shards::Groups;
+use tidewire_tests::{Server, free_address, memory_kib};
 
 use super::*;
 
@@ -214,8 +215,7 @@ fn a_server_takes_a_backlog_and_recovers_within_the_limit_that_it_is_given() {
 #[test]
 fn a_table_refuses_new_series_beyond_its_memory_and_takes_the_others() {
     let sandbox = Sandbox::new();
-    let mut command = sandbox.command("serve --json -d plant --http 127.0.0.1:0");
-    let server = Server::start(command.env("TIDEWIRE_MEMORY", "64MiB"));
+    let server = small_server(&sandbox, "-d plant");
     let padding = "x".repeat(1000);
     let line = |id: usize| format!("orders,id={id}{padding} price=1 {id}\n");
 
@@ -228,19 +228,82 @@ fn a_table_refuses_new_series_beyond_its_memory_and_takes_the_others() {
     }
     let point = r#"{"measurement": "orders", "value": 1, "tags": {"id": "new"}}"#;
     refusals.push(server.call("POST /ingest", &["Content-Type: application/json"], point));
+    let values = r#"[{"plugin": "orders", "host": "new", "type": "gauge", "time": 1,
+                      "dsnames": ["price"], "values": [1]}]"#;
+    refusals.push(server.call("POST /api/v1/collectd", &[], values));
 
-    assert_eq!(refusals.len(), 3, "{refusals:?}");
+    assert_eq!(refusals.len(), 4, "{refusals:?}");
     for (status, body) in refusals {
         assert!(status == 400 && body.contains("a field instead of a tag"), "{status} {body}");
     }
     server.write_lines(line(7) + "other,id=1 price=1\n");
 }
 
+/// Starts a server that has 4 MiB for series.
+fn small_server(sandbox: &Sandbox, options: &str) -> Server {
+    let mut command = sandbox.command(&format!("serve --json --http 127.0.0.1:0 {options}"));
+    Server::start(command.env("TIDEWIRE_MEMORY", "64MiB"))
+}
+
+/// A thousand lines of new series, whose tags take 1 MB.
+fn orders(batch: usize) -> String {
+    let line = |id| format!("orders,id={id:01000} price=1 {id}\n");
+    (batch * 1000..(batch + 1) * 1000).map(line).collect()
+}
+
+#[test]
+fn an_import_ends_at_the_limit_of_series() {
+    let sandbox = Sandbox::new();
+    let rows: String =
+        (0..6000).map(|id| format!("{},x{id:01000},1\n", 1_767_225_600 + id)).collect();
+    sandbox.write("orders.csv", &format!("time,id,price\n{rows}"));
+
+    let mut import = sandbox.command("import orders.csv -d plant --tags id");
+    let output = CommandOutput::of(import.env("TIDEWIRE_MEMORY", "64MiB"));
+
+    output.stderr_contains(&["orders.csv", "a field instead of a tag"]);
+}
+
+#[test]
+fn a_script_cannot_make_series_beyond_the_limit() {
+    let sandbox = Sandbox::new();
+    sandbox.write("rules.yaml", r#"rules: [{script: 'tags["id"] = note;'}]"#);
+    let server = small_server(&sandbox, "-d plant --rules rules.yaml");
+
+    let lines: String = (0..6000).map(|id| format!("orders note=\"{id:01000}\" {id}\n")).collect();
+    server.write_lines(lines);
+
+    let count = |rows| server.sql(&format!("SELECT count(*) FROM {rows}")).parse::<u32>().unwrap();
+    let refused = count("quarantine WHERE reason LIKE 'no more series%'");
+    assert!(refused > 0);
+    assert_eq!(count("orders") + refused, 6000);
+}
+
+#[test]
+fn two_groups_take_more_series_than_one_and_then_refuse_further_ones() {
+    let sandbox = Sandbox::new();
+    let [west, east] = [free_address(), free_address()];
+    let server = small_server(&sandbox, &format!("-d west --cluster {west} --group west"));
+    let _east =
+        small_server(&sandbox, &format!("-d east --cluster {east} --group east --join {west}"));
+    Groups::await_map(&sandbox.dir.join("west"), "both groups own rows", |map| {
+        map.ids().count() == 2 && map.moves().next().is_none()
+    });
+
+    let refusal = (0..30).find_map(|batch| {
+        let (status, body) = server.call("POST /write", &[], orders(batch));
+        (status != 204).then_some((batch, body))
+    });
+
+    let (batch, body) = refusal.expect("30 MB of series do not fit");
+    assert!(batch > 5 && body.contains("a field instead of a tag"), "{batch} {body}");
+    server.write_lines(orders(batch - 1));
+}
+
 #[test]
 fn a_result_with_more_series_than_fit_into_memory_is_refused() {
     let sandbox = Sandbox::new();
-    let mut command = sandbox.command("serve --json -d plant --http 127.0.0.1:0");
-    let server = Server::start(command.env("TIDEWIRE_MEMORY", "64MiB"));
+    let server = small_server(&sandbox, "-d plant");
     let lines: String = (0..20_000).map(|id| format!("orders,id={id} price=1 1\n")).collect();
     server.write_lines(lines);
     let ask = |limit: &str| {

@@ -15,7 +15,7 @@ use tidewire_bus::origin::point_of_key;
 use tidewire_bus::receipts::ARRIVAL_FIELD;
 use tidewire_idl::{CdrError, InstanceState, Sample};
 use tidewire_store::{Batch, Kind, Store, TableName, Value};
-use tidewire_table::{MAX_TAGS, TIME, TOO_MANY_SERIES};
+use tidewire_table::{MAX_TAGS, SeriesRefusal, TIME};
 use tidewire_types::line::{RowRef, ScalarRef, TagsError, read_tags};
 
 /// A batch ends when one of its tables has this many cells. Each column has a cell for each row, so
@@ -37,7 +37,7 @@ pub(crate) enum RowError {
     Tags(#[from] TagsError),
     #[error("{0}; its writer must give it another name")]
     Name(NameError),
-    #[error("{TOO_MANY_SERIES}")]
+    #[error("{}", SeriesRefusal::TooManySeries)]
     TooManySeries,
 }
 
@@ -142,12 +142,10 @@ fn add_row(
     }
     columns.check_names(&row.fields).map_err(RowError::Name)?;
     let rows = batch.at(table_index);
-    if !rows.table().takes(tags.iter().map(|(name, _)| *name)) {
-        return Err(RowError::Name(NameError::TooManyTags));
-    }
-    if !rows.table().has_memory_for(tags.iter().copied()) {
-        return Err(RowError::TooManySeries);
-    }
+    rows.table().admit(tags.iter().copied()).map_err(|refusal| match refusal {
+        SeriesRefusal::TooManyTags => RowError::Name(NameError::TooManyTags),
+        SeriesRefusal::TooManySeries => RowError::TooManySeries,
+    })?;
 
     let series = rows.series(tags.iter().copied());
     for (position, (name, scalar)) in row.fields.iter().enumerate() {

@@ -7,7 +7,6 @@ use tidewire_csv::Reading;
 use super::sink::{Fact, FileColumn};
 use super::{RowsError, Settings};
 
-pub const TOO_MANY_TAGS: &str = "its table would have more than 1,024 different tags";
 pub const ASSUMED_UTC: &str = "times without a zone are read as UTC; `--zone` sets another";
 pub const POINT_WITHOUT_TIME: &str = "it has no time, so the next import would add it again";
 

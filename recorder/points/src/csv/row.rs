@@ -1,6 +1,8 @@
 //! The last step for a CSV row, on both the fast and the slow path: resolving its series and
 //! accepting it.
 
+use tidewire_table::SeriesRefusal;
+
 use crate::heads::HeadCache;
 use crate::protobuf::wire::{Wire, put_varint};
 use crate::row_builder::{NeedsSlowPath, RowBuilder, SeriesError};
@@ -70,8 +72,11 @@ impl PendingRow {
         let series =
             builder.resolve_series(cache, shape, &tag_key.0, decode).map_err(
                 |error| match error {
-                    SeriesError::InvalidTags(_) | SeriesError::TooManyTags => RowRejection::Tags,
-                    SeriesError::TooManySeries => RowRejection::TooManySeries,
+                    SeriesError::InvalidTags(_)
+                    | SeriesError::Refused(SeriesRefusal::TooManyTags) => RowRejection::Tags,
+                    SeriesError::Refused(SeriesRefusal::TooManySeries) => {
+                        RowRejection::TooManySeries
+                    }
                 },
             )?;
         builder.end_point(shape, series, self.time);

@@ -5,7 +5,7 @@
 //! of its cell in a row.
 
 use tidewire_csv::{Cell, Column, RowError};
-use tidewire_table::{Decimal, MAX_TAGS, Rows, TOO_MANY_SERIES, Value};
+use tidewire_table::{Decimal, MAX_TAGS, Rows, SeriesRefusal, Value};
 
 use super::CsvReader;
 use super::cells::{self, RawCell, RowEnd};
@@ -202,7 +202,9 @@ impl CsvReader<'_> {
                 let (time_cell, _) = layout.reading.times();
                 InvalidRow::new(cell_offset(cells, time_cell), TOO_OLD)
             }
-            RowRejection::TooManySeries => InvalidRow::new(0, TOO_MANY_SERIES),
+            RowRejection::TooManySeries => {
+                InvalidRow::new(0, SeriesRefusal::TooManySeries.to_string())
+            }
             RowRejection::Tags => {
                 InvalidRow::new(0, format!("at most {MAX_TAGS} different tags in a measurement"))
             }

@@ -4,7 +4,7 @@
 //! `prefix` is the path of the point itself: `[2]`, or empty.
 
 use serde_json::{Map, Value as Json};
-use tidewire_table::{Batch, MAX_TAGS, TOO_MANY_SERIES, Table, Value};
+use tidewire_table::{Batch, MAX_TAGS, SeriesRefusal, Table, Value};
 
 use super::unique::UniqueJson;
 use super::{JsonError, time};
@@ -37,21 +37,22 @@ pub fn add(
     let tags = tag_pairs(prefix, member("tags"))?;
 
     let rows = batch.rows(&target.table(measurement));
-    if !rows.table().takes(tags.iter().map(|(name, _)| name.as_str())) {
-        return Err(JsonError::Member {
-            member: member_path(prefix, "tags"),
-            expected: format!(
-                "at most {MAX_TAGS} different tags in all points of \"{measurement}\""
-            ),
-            found: "more".into(),
-        });
-    }
     let pairs = tags.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    if !rows.table().has_memory_for(pairs.clone()) {
-        return Err(JsonError::Member {
-            member: member_path(prefix, "tags"),
-            expected: "a known series".into(),
-            found: format!("a new one, and {TOO_MANY_SERIES}"),
+    if let Err(refusal) = rows.table().admit(pairs.clone()) {
+        let member = member_path(prefix, "tags");
+        return Err(match refusal {
+            SeriesRefusal::TooManyTags => JsonError::Member {
+                member,
+                expected: format!(
+                    "at most {MAX_TAGS} different tags in all points of \"{measurement}\""
+                ),
+                found: "more".into(),
+            },
+            SeriesRefusal::TooManySeries => JsonError::Member {
+                member,
+                expected: "a known series".into(),
+                found: format!("a new one, and {refusal}"),
+            },
         });
     }
 

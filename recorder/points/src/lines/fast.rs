@@ -116,12 +116,7 @@ impl Lines<'_> {
         let series = match head.series {
             HeadSeries::Cached(series) => series,
             HeadSeries::Uncached(PlainHead { tags, .. }) => {
-                let table = rows.table();
-                if !table.takes(tags.iter().map(|(name, _)| *name))
-                    || !table.has_memory_for(tags.iter().copied())
-                {
-                    return None;
-                }
+                rows.table().admit(tags.iter().copied()).ok()?;
                 let series = rows.series(tags.iter().copied());
                 self.new_heads.push(NewHead {
                     text: start..start + head.len,

@@ -5,7 +5,7 @@
 //! line.
 
 use tidewire_line::{FieldValue, Line};
-use tidewire_table::{Column, Kind, LogicalType, TIME, TOO_MANY_SERIES, Table, Value};
+use tidewire_table::{Column, Kind, LogicalType, SeriesRefusal, TIME, Table, Value};
 
 use super::head::head_len;
 use super::shape::LineShape;
@@ -21,8 +21,7 @@ enum InsertError {
     ReservedName {
         is_tag: bool,
     },
-    TooManyTags,
-    TooManySeries,
+    Series(SeriesRefusal),
     /// The line needs `column`, but the table has that field with the type `known`.
     TypeConflict {
         column: Column,
@@ -39,8 +38,9 @@ impl InsertError {
             }
             Self::TooOld => Refusal::TooOld { line },
             Self::ReservedName { is_tag } => Refusal::Name { line, measurement, is_tag },
-            Self::TooManyTags => Refusal::Tags { line, measurement },
-            Self::TooManySeries => Refusal::unparsable(line, text, TOO_MANY_SERIES.into()),
+            Self::Series(SeriesRefusal::TooManyTags) => Refusal::Tags { line, measurement },
+            // Programs match on all variants of `Refusal`, so it cannot get one for this.
+            Self::Series(refusal) => Refusal::unparsable(line, text, refusal.to_string()),
             Self::TypeConflict { column, known } => Refusal::Conflict {
                 line,
                 measurement,
@@ -77,12 +77,8 @@ impl Lines<'_> {
 
         let batch_index = self.batch.place(&self.target.table(&line.measurement));
         let table = self.batch.at(batch_index).table().clone();
-        if !table.takes(line.tags.iter().map(|(name, _)| &**name)) {
-            return Err(InsertError::TooManyTags);
-        }
-        if !table.has_memory_for(line.tags.iter().map(|(name, value)| (&**name, &**value))) {
-            return Err(InsertError::TooManySeries);
-        }
+        let tags = line.tags.iter().map(|(name, value)| (&**name, &**value));
+        table.admit(tags.clone()).map_err(InsertError::Series)?;
 
         let shape = self.find_or_add_shape(table.id, batch_index, &line.measurement);
         let written_names: Vec<_> =
@@ -96,7 +92,7 @@ impl Lines<'_> {
             let Some(field) = shape.find(written_name) else { continue };
             rows.set(shape.fields[field].column, table_value(value));
         }
-        let series = rows.series(line.tags.iter().map(|(name, value)| (&**name, &**value)));
+        let series = rows.series(tags);
         rows.end(series, time);
         shape.row_count += 1;
         self.cells_left -= shape.fields.len() as i64;

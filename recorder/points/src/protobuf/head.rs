@@ -5,7 +5,7 @@
 //! length. These bytes are looked up in the series cache as they are, and only decoded on a miss.
 //! The labels of Prometheus have the same encoding.
 
-use tidewire_table::{MAX_TAGS, TOO_MANY_SERIES};
+use tidewire_table::{MAX_TAGS, SeriesRefusal};
 
 use super::decode_string;
 use super::error::Wrong;
@@ -48,8 +48,10 @@ pub fn resolve_series(
     let series = match builder.resolve_series(cache, shape, entries, || decode_tags(entries)) {
         Ok(series) => series,
         Err(SeriesError::InvalidTags(error)) => return Err(error),
-        Err(SeriesError::TooManySeries) => return Err(Wrong::new("tags", TOO_MANY_SERIES)),
-        Err(SeriesError::TooManyTags) => {
+        Err(SeriesError::Refused(refusal @ SeriesRefusal::TooManySeries)) => {
+            return Err(Wrong::new("tags", refusal.to_string()));
+        }
+        Err(SeriesError::Refused(SeriesRefusal::TooManyTags)) => {
             let reason =
                 format!("at most {MAX_TAGS} different tags in all points of a measurement");
             return Err(Wrong::new("tags", reason));

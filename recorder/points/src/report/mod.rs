@@ -10,6 +10,7 @@ mod refusal;
 use std::fmt;
 
 use tidewire_line::LineError;
+use tidewire_table::SeriesRefusal;
 
 pub use point_error::{PointError, TOO_OLD};
 pub use refusal::Refusal;
@@ -76,6 +77,15 @@ impl Report {
     /// Counts a rejected point of another format than line protocol.
     pub(crate) fn refuse_point(&mut self, describe: impl FnOnce() -> PointError) {
         self.refuse_points(1, describe);
+    }
+
+    /// Counts the point at `index` of an array, whose series its table has refused.
+    #[doc(hidden)]
+    pub fn refuse_series(&mut self, index: u64, refusal: SeriesRefusal) {
+        self.refuse_point(|| PointError {
+            index: Some(index),
+            ..PointError::new(refusal.to_string())
+        });
     }
 
     /// Counts points that are rejected with one error. An error counts as at least one point.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use axum::extract::Request;
 use bytes::Bytes;
 use hyper::HeaderMap;
-use tidewire_points::Format;
+use tidewire_points::{Format, Report};
 use tidewire_store::{Batch, Store};
 
 use crate::admission::Permit;
@@ -170,12 +170,12 @@ impl PointWriter {
         Ok(summary)
     }
 
-    /// Writes points that the handler has parsed itself. `fill` adds them to a batch, and returns
-    /// their number.
+    /// Writes points that the handler has parsed itself. `fill` adds them to a batch, and reports
+    /// on them.
     pub async fn write_rows(
         self,
         context: &Arc<ServerContext>,
-        fill: impl FnOnce(&mut Batch, &Destination) -> u64 + Send + 'static,
+        fill: impl FnOnce(&mut Batch, &Destination) -> Report + Send + 'static,
     ) -> Result<WriteSummary, ApiError> {
         let job_context = context.clone();
         let job = move || self.fill_and_write(&job_context, fill);
@@ -187,7 +187,7 @@ impl PointWriter {
     fn fill_and_write(
         &self,
         context: &ServerContext,
-        fill: impl FnOnce(&mut Batch, &Destination) -> u64,
+        fill: impl FnOnce(&mut Batch, &Destination) -> Report,
     ) -> Result<WriteSummary, ApiError> {
         let store = &context.store;
         let destination = self.destination.resolve(store, &self.caller)?;
@@ -198,8 +198,8 @@ impl PointWriter {
         if is_stored_already {
             batch = batch.dry_run();
         }
-        let mut summary = WriteSummary::default();
-        summary.report.taken = fill(&mut batch, &destination);
+        let report = fill(&mut batch, &destination);
+        let mut summary = WriteSummary { report, ..WriteSummary::default() };
         summary.forbidden.remove_from(&mut batch);
         if batch.is_empty() || is_stored_already {
             return Ok(summary);

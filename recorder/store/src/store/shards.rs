@@ -23,6 +23,8 @@ use crate::replication::shards::{GroupId, MovedMarks, ShardMap, Shards, transfer
 
 /// Beyond this, a recorder forgets the series that it has parsed for all groups.
 const MAX_STAGED_SERIES: usize = 200_000;
+/// They are also forgotten at this fraction of their memory, which leaves room for the next batch.
+const MAX_STAGING_FILL: f64 = 0.5;
 /// The time for which one batch asks the other groups for the types of new fields.
 const COLUMNS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -58,7 +60,12 @@ impl Store {
 
     /// The registry for rows that any group may own.
     pub fn staging(&self) -> Arc<Registry> {
-        if self.staging.series_count() > MAX_STAGED_SERIES {
+        let is_large = self.staging.series_count() > MAX_STAGED_SERIES
+            || self.staging.series_fill() > MAX_STAGING_FILL;
+        // Series are spread evenly, so the groups run out of memory for them together. The staged
+        // ones are then kept, and their own limit stops further ones.
+        let has_room_to_store = self.shared.registry().series_fill() < 1.0;
+        if is_large && has_room_to_store {
             self.staging.forget(|_| true);
         }
         self.staging.clone()

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use smallvec::SmallVec;
 use tidewire_store::{Batch, Value};
-use tidewire_table::{TOO_MANY_SERIES, Table};
+use tidewire_table::Table;
 
 use super::{FileColumn, RowSink, value_text};
 use crate::PROGRESS_INTERVAL;
@@ -75,9 +75,9 @@ impl RowSink<'_> {
         }
 
         let tags = tags.iter().map(|(name, tag)| (*name, &**tag));
-        if !rows.table().has_memory_for(tags.clone()) {
+        if let Err(refusal) = rows.table().admit(tags.clone()) {
             rows.cancel();
-            return Err(RowsError::file(self.path, TOO_MANY_SERIES).into());
+            return Err(RowsError::file(self.path, refusal).into());
         }
         let series = rows.series(tags);
         if self.ties != Some(TiePolicy::KeepAsEvents) {

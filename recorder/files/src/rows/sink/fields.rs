@@ -5,10 +5,10 @@
 //! different type gives a note, and a different role an error.
 
 use tidewire_store::{DecimalType, Kind, LogicalType};
+use tidewire_table::SeriesRefusal;
 
 use super::{FileColumn, RowSink};
 use crate::rows::RowsError;
-use crate::rows::common::TOO_MANY_TAGS;
 use crate::rows::typed::DeclaredType;
 
 impl RowSink<'_> {
@@ -16,7 +16,7 @@ impl RowSink<'_> {
     pub fn check_tags(&mut self, columns: &[FileColumn]) -> Result<(), RowsError> {
         let tags = columns.iter().filter(|column| column.is_tag).map(|column| &*column.name);
         let has_room = self.batch.rows(&self.table).table().takes(tags);
-        if has_room { Ok(()) } else { Err(self.file_error(TOO_MANY_TAGS)) }
+        if has_room { Ok(()) } else { Err(self.file_error(SeriesRefusal::TooManyTags)) }
     }
 
     /// Fixes the type of a column in advance, since its first value may be of another one.

@@ -12,7 +12,7 @@ use tidewire_table::Value;
 use crate::cells::MixedColumn;
 use crate::rows::RuleRows;
 use crate::rule::RuleRef;
-use crate::series::{borrow_tags, read_tags};
+use crate::series::{admit, read_tags};
 
 /// Why a row cannot take what a script has assigned. The text is the reason in the quarantine.
 #[derive(Debug, thiserror::Error)]
@@ -138,11 +138,9 @@ fn apply_tag_changes(changes: &[TagChange], rule: RuleRef, rows: &mut RuleRows) 
             tags.push((name.clone(), value.to_string()));
         }
 
-        if rows.table.takes(tags.iter().map(|(name, _)| name.as_str())) {
-            series[row] = rows.table.number(borrow_tags(&tags));
-        } else {
-            let reason = "its table would have more than 1,024 different tags";
-            rows.fail(rule, row, None, reason.into());
+        match admit(&rows.table, &tags) {
+            Ok(id) => series[row] = id,
+            Err(refusal) => rows.fail(rule, row, None, refusal.to_string()),
         }
     }
     rows.series = Arc::new(series);

@@ -3,10 +3,10 @@
 
 use tidewire_csv::CsvError;
 use tidewire_line::shown;
-use tidewire_table::TOO_MANY_SERIES;
+use tidewire_table::SeriesRefusal;
 
 use super::datatype::ExpectedValue;
-use crate::rows::common::{POINT_WITHOUT_TIME, TOO_MANY_TAGS};
+use crate::rows::common::POINT_WITHOUT_TIME;
 
 /// An error in the annotations or the header of a table, which ends the import.
 #[derive(Debug, thiserror::Error)]
@@ -42,10 +42,8 @@ pub enum AnnotatedRowError {
     InvalidMeasurement,
     #[error("tag `{0}` holds a NUL")]
     NulInTag(String),
-    #[error("{TOO_MANY_TAGS}")]
-    TooManyTags,
-    #[error("{TOO_MANY_SERIES}")]
-    TooManySeries,
+    #[error(transparent)]
+    Series(#[from] SeriesRefusal),
     #[error("`{}` of `{}` is not {expected}", shown(text), shown(field))]
     InvalidValue { text: String, field: String, expected: ExpectedValue },
     #[error("{POINT_WITHOUT_TIME}")]

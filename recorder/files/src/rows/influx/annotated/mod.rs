@@ -200,12 +200,8 @@ impl PendingBatch {
 
     fn add(&mut self, table: &TableName, point: &DataPoint<'_>) -> Result<(), AnnotatedRowError> {
         let rows = self.batch.rows(table);
-        if !rows.table().takes(point.tags.iter().map(|(name, _)| *name)) {
-            return Err(AnnotatedRowError::TooManyTags);
-        }
-        if !rows.table().has_memory_for(point.tags.iter().map(|(name, tag)| (*name, &**tag))) {
-            return Err(AnnotatedRowError::TooManySeries);
-        }
+        let tags = point.tags.iter().map(|(name, tag)| (*name, &**tag));
+        rows.table().admit(tags.clone())?;
 
         for (name, cell) in &point.fields {
             let value = cell.value();
@@ -213,7 +209,7 @@ impl PendingBatch {
             rows.set(column, value);
             self.string_bytes += cell.string_bytes();
         }
-        let series = rows.series(point.tags.iter().map(|(name, tag)| (*name, &**tag)));
+        let series = rows.series(tags);
         rows.end(series, point.time);
 
         self.rows += 1;

@@ -1,7 +1,6 @@
 //! Writes the rows that InfluxDB sends for a time window to the recording, in batches.
 
 use tidewire_store::{Batch, Kind, Store, TableName, Value};
-use tidewire_table::TOO_MANY_SERIES;
 
 use super::response::{ResponseCell, ResponseSeries, unexpected};
 use super::schema::RemoteField;
@@ -49,14 +48,11 @@ impl<'a> WindowWriter<'a> {
             .filter(|(_, value)| !value.is_empty())
             .map(|(name, value)| (name.as_str(), value.as_str()));
         let are_valid = tags.clone().all(|(name, value)| is_valid_tag(name, value));
-        if !are_valid || !rows.table().takes(tags.clone().map(|(name, _)| name)) {
-            let what =
-                "a table cannot have more than 1,024 tags, a tag named `time`, or a NUL in a tag";
+        if !are_valid {
+            let what = "a table cannot have a tag named `time`, or a NUL in a tag";
             return Err(CopyError::Refused(what.to_owned()));
         }
-        if !rows.table().has_memory_for(tags.clone()) {
-            return Err(CopyError::Refused(TOO_MANY_SERIES.to_owned()));
-        }
+        rows.table().admit(tags.clone()).map_err(|why| CopyError::Refused(why.to_string()))?;
 
         let columns: Vec<usize> =
             self.fields.iter().map(|field| rows.column(&field.name, field.kind)).collect();

@@ -5,7 +5,9 @@
 use axum::extract::Request;
 use axum::response::Response;
 use serde::Deserialize;
+use tidewire_points::Report;
 use tidewire_store::{Batch, Kind, Value};
+use tidewire_table::SeriesRefusal;
 
 use crate::api_error::ApiError;
 use crate::auth::{Authorized, Write};
@@ -59,11 +61,14 @@ pub async fn post(
     }
 
     let fill = move |batch: &mut Batch, destination: &Destination| {
-        let mut rows = 0;
-        for list in &lists {
-            rows += list.add(batch, destination);
+        let mut report = Report::default();
+        for (index, list) in lists.iter().enumerate() {
+            match list.add(batch, destination) {
+                Ok(rows) => report.taken += rows,
+                Err(refusal) => report.refuse_series(index as u64, refusal),
+            }
         }
-        rows
+        report
     };
     writer.write_rows(&context, fill).await?.respond()
 }
@@ -77,28 +82,31 @@ impl ValueList {
 
     /// Adds the list's row to a batch, unless it has no value or no plugin. Returns the number of
     /// rows added.
-    fn add(&self, batch: &mut Batch, destination: &Destination) -> u64 {
+    fn add(&self, batch: &mut Batch, destination: &Destination) -> Result<u64, SeriesRefusal> {
         let named = self.dsnames.iter().zip(&self.values);
         let fields: Vec<(&str, f64)> =
             named.filter_map(|(name, value)| Some((name.as_str(), (*value)?))).collect();
         if fields.is_empty() || self.plugin.is_empty() {
-            return 0;
+            return Ok(0);
         }
 
         let rows = batch.rows(&destination.table(&self.plugin));
-        for (name, value) in fields {
-            // The name `time` belongs to the timestamp.
-            let column = rows.column(if name == "time" { "time_" } else { name }, Kind::Float);
-            rows.set(column, Value::Float(value));
-        }
         let tags = [
             ("host", self.host.as_str()),
             ("instance", &self.plugin_instance),
             ("type", &self.r#type),
             ("type_instance", &self.type_instance),
         ];
-        let series = rows.series(tags.into_iter().filter(|(_, value)| !value.is_empty()));
+        let tags = tags.into_iter().filter(|(_, value)| !value.is_empty());
+        rows.table().admit(tags.clone())?;
+
+        for (name, value) in fields {
+            // The name `time` belongs to the timestamp.
+            let column = rows.column(if name == "time" { "time_" } else { name }, Kind::Float);
+            rows.set(column, Value::Float(value));
+        }
+        let series = rows.series(tags);
         rows.end(series, self.time_ns().unwrap_or_default());
-        1
+        Ok(1)
     }
 }
