@@ -123,7 +123,7 @@ impl Namespace {
     }
 
     /// Runs `ip` in the namespace, with space-separated arguments.
-    pub(crate) fn ip(&self, args: &str) {
+    pub fn ip(&self, args: &str) {
         run(self.command("ip").args(args.split(' ')));
     }
 

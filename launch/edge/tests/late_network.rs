@@ -51,6 +51,17 @@ fn count_up(writer: &Writer<Anomaly>, stop: &AtomicBool) -> usize {
     written
 }
 
+fn send_until_recorded(socket: &Path, recording: &Path, measurement: &str) {
+    until("a line is recorded", || {
+        // The socket is gone for a moment while the gateway starts over.
+        if let Ok(mut client) = UnixStream::connect(socket) {
+            let _ = writeln!(client, "{measurement} celsius=80");
+        }
+        std::thread::sleep(Duration::from_millis(200));
+        recorded::count(recording, measurement) > 0
+    });
+}
+
 fn scores(dir: &Path, topic: &str) -> Vec<usize> {
     let rows = recorded::rows(dir, topic);
     rows.iter().map(|row| row["score"].as_f64().unwrap() as usize).collect()
@@ -155,21 +166,33 @@ fn a_gateway_and_a_recorder_wait_for_the_address_of_their_interface() {
     let _far = start(&office, &format!("record --domain {domain} -d {}", far.display()));
     let _gateway =
         start(&robot, &format!("ingress {bus} --listen line+unix://{}", socket.display()));
-    let send_until_recorded = |recording: &Path, measurement: &str| {
-        until("a line is recorded", || {
-            // The socket is gone for a moment while the gateway starts over.
-            if let Ok(mut client) = UnixStream::connect(&socket) {
-                let _ = writeln!(client, "{measurement} celsius=80");
-            }
-            std::thread::sleep(Duration::from_millis(200));
-            recorded::count(recording, measurement) > 0
-        });
-    };
-    send_until_recorded(&near, "before");
+    send_until_recorded(&socket, &near, "before");
 
     run(&robot, &format!("ip address add 10.9.1.1/24 dev {device}"));
-    send_until_recorded(&far, "linked");
-    send_until_recorded(&near, "after");
+    send_until_recorded(&socket, &far, "linked");
+    send_until_recorded(&socket, &near, "after");
+}
+
+#[test]
+fn two_hosts_that_start_before_their_link_find_each_other() {
+    let Some(robot) = Namespace::new() else { return };
+    let arm = robot.neighbour("10.9.1");
+    arm.ip("link set eth0 down");
+    let domain = free_domain();
+    let dir = tempfile::tempdir().unwrap();
+    let [recording, socket] = ["recording", "in.sock"].map(|name| dir.path().join(name));
+    until("the carrier is gone", || {
+        CommandOutput::of(robot.command("ip").arg("link")).out.contains("NO-CARRIER")
+    });
+    let _recorder = start(&robot, &format!("record --domain {domain} -d {}", recording.display()));
+    let _gateway = start(
+        &arm,
+        &format!("ingress --domain {domain} --listen line+unix://{}", socket.display()),
+    );
+
+    arm.ip("link set eth0 up");
+
+    send_until_recorded(&socket, &recording, "oven");
 }
 
 #[test]

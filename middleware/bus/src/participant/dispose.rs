@@ -50,7 +50,7 @@ pub(crate) fn send_to_local_ports(domain: u16, dead: &Prefix) -> io::Result<()> 
     Ok(())
 }
 
-fn multicast(interface: Ipv4Addr, domain: u16, message: &[u8]) -> io::Result<()> {
+pub(super) fn multicast(interface: Ipv4Addr, domain: u16, message: &[u8]) -> io::Result<()> {
     let socket = UdpSocket::bind((interface, 0))?;
     rustix::net::sockopt::set_ip_multicast_if(&socket, &interface)?;
     socket.set_multicast_loop_v4(true)?;

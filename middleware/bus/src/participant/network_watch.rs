@@ -5,6 +5,9 @@
 //! bridges come and go all the time. An interface therefore counts as *missed* only once a
 //! participant of the domain has announced itself there. Without multicast that cannot be heard, so
 //! then each new interface counts.
+//!
+//! The other host may have started before the network too, and be listening likewise. So each also
+//! sends *probes*: messages of DDS without content, which only such a listener heeds.
 
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4, UdpSocket};
@@ -12,15 +15,16 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
+use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::net::netlink::SocketAddrNetlink;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with, sockopt};
-use tidewire_transport::rtps;
+use tidewire_transport::{Prefix, rtps};
 
 use super::Waker;
-use super::dispose::MULTICAST_GROUP;
+use super::dispose::{MULTICAST_GROUP, multicast};
 use super::interfaces::{self, InterfaceAddress, InterfaceChoice};
 
 // The kernel's news of links and of IPv4 addresses: see rtnetlink(7).
@@ -31,6 +35,11 @@ const SOCKET_FLAGS: SocketFlags = SocketFlags::CLOEXEC.union(SocketFlags::NONBLO
 
 /// Each message of DDS begins so.
 const RTPS_MAGIC: [u8; 4] = *b"RTPS";
+
+/// A switch may forward nothing for half a minute after the carrier, so probes are repeated. Their
+/// pause doubles, since they may go to a modem for ever.
+const FIRST_PROBE_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PROBE_PAUSE: Duration = Duration::from_secs(60);
 
 /// Where a participant looks for others.
 #[derive(Clone)]
@@ -154,12 +163,14 @@ fn await_missed(reach: &Reach, news: &OwnedFd, stop: &OwnedFd) -> Option<Interfa
         // With no means to listen, replacing the participant is the safe side.
         let Ok(listener) = listen(reach, &candidates) else { return candidates.pop() };
 
+        let mut probes = Probes { due: Instant::now(), pause: FIRST_PROBE_PAUSE };
         loop {
+            let timeout = probes.send_if_due(reach.domain, &candidates);
             let mut sources =
                 vec![PollFd::new(stop, PollFlags::IN), PollFd::new(news, PollFlags::IN)];
             sources.extend(listener.iter().map(|socket| PollFd::new(socket, PollFlags::IN)));
             // After a signal, no source has events.
-            let _ = poll(&mut sources, None);
+            let _ = poll(&mut sources, timeout.as_ref());
             if !sources[0].revents().is_empty() {
                 return None;
             }
@@ -170,6 +181,32 @@ fn await_missed(reach: &Reach, news: &OwnedFd, stop: &OwnedFd) -> Option<Interfa
                 return Some(heard.clone());
             }
         }
+    }
+}
+
+struct Probes {
+    due: Instant,
+    pause: Duration,
+}
+
+impl Probes {
+    /// Returns the time until the next probe, if there is to be one.
+    fn send_if_due(&mut self, domain: u16, candidates: &[InterfaceAddress]) -> Option<Timespec> {
+        if candidates.is_empty() {
+            return None;
+        }
+        let now = Instant::now();
+        if now >= self.due {
+            let probe = rtps::header(1, &Prefix::default());
+            for interface in candidates {
+                if let Err(error) = multicast(interface.address, domain, &probe) {
+                    tracing::debug!(%interface, %error, "cannot probe for other participants");
+                }
+            }
+            self.due = now + self.pause;
+            self.pause = MAX_PROBE_PAUSE.min(2 * self.pause);
+        }
+        Timespec::try_from(self.due - now).ok()
     }
 }
 
