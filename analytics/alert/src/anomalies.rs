@@ -47,6 +47,15 @@ impl AnomalyReader {
         })
     }
 
+    /// Replaces the readers. The open anomalies stay, so that no alert ends for this.
+    pub fn move_to(&mut self, participant: &Participant) -> Result<(), AlertError> {
+        let moved = Self::new(participant, self.reader.topic(), self.reader.qos())?;
+        self.reader = moved.reader;
+        self.incident_reader = moved.incident_reader;
+        self.since = moved.since;
+        Ok(())
+    }
+
     pub fn topic(&self) -> &str {
         self.reader.topic()
     }

@@ -112,6 +112,11 @@ impl Dispatcher {
         Ok(())
     }
 
+    /// Reads the anomalies with another participant from now on.
+    pub fn move_to(&mut self, participant: &Participant) -> Result<(), AlertError> {
+        self.anomalies.values_mut().try_for_each(|reader| reader.move_to(participant))
+    }
+
     /// Does what is due. Returns the alerts that have fired or ended, or `None` if nothing was due.
     pub fn round(&mut self, participant: Option<&Participant>) -> Option<Vec<Notification>> {
         let mut changes = std::mem::take(&mut self.changes);

@@ -65,19 +65,25 @@ impl AlertWorker {
                 return;
             }
         };
-        let participant = options.participant.as_ref();
-        self.reconfigure(&mut dispatcher, silences, participant);
+        let mut participant = options.participant;
+        self.reconfigure(&mut dispatcher, silences, participant.as_ref());
 
         loop {
             dispatcher.is_standby = (options.is_standby)();
-            match dispatcher.round(participant) {
+            match dispatcher.round(participant.as_ref()) {
                 Some(changes) => {
                     changes.iter().for_each(log);
                     self.publish_overview(&dispatcher);
                 }
                 None => self.context.overview.lock().update_receivers(&dispatcher),
             }
-            if !self.handle_commands(&mut dispatcher, participant) {
+            if let Some(participant) = &mut participant
+                && participant.follow_successor()
+                && let Err(error) = dispatcher.move_to(participant)
+            {
+                tracing::error!("alert rules cannot read anomalies on the new network: {error}");
+            }
+            if !self.handle_commands(&mut dispatcher, participant.as_ref()) {
                 dispatcher.close();
                 return;
             }

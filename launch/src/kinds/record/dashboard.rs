@@ -30,7 +30,7 @@ const ROS_NAMES_TIMEOUT: Duration = Duration::from_millis(200);
 const ROS_NAMES_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub struct RecorderBus {
-    pub participant: Participant,
+    pub participant: Mutex<Participant>,
     /// The recorder's full name.
     pub name: String,
     pub counts: Counts,
@@ -42,8 +42,17 @@ pub struct RecorderBus {
 }
 
 impl RecorderBus {
+    /// The participant that the recorder uses by now.
+    fn participant(&self) -> Participant {
+        let mut participant = self.participant.lock();
+        if participant.follow_successor() {
+            self.ros.lock().drop_reader();
+        }
+        participant.clone()
+    }
+
     fn topic(&self, name: &str) -> Option<TopicInfo> {
-        self.participant.topics().into_iter().find(|topic| topic.name == name)
+        self.participant().topics().into_iter().find(|topic| topic.name == name)
     }
 
     /// Returns whether a detector has confirmed the review in time.
@@ -58,7 +67,8 @@ impl RecorderBus {
 
         // A new reader first gets the earlier incidents, which must not pass for a confirmation.
         let started = Instant::now();
-        let incidents = self.participant.reader::<Incident>(incident::TOPIC, &self.incident_qos)?;
+        let participant = self.participant();
+        let incidents = participant.reader::<Incident>(incident::TOPIC, &self.incident_qos)?;
         while started.elapsed() < REVIEW_TIMEOUT / 3 {
             if incidents.recv_timeout(HISTORY_QUIET_TIME)?.is_none() {
                 break;
@@ -66,7 +76,7 @@ impl RecorderBus {
         }
 
         let time_left = REVIEW_TIMEOUT.saturating_sub(started.elapsed());
-        let confirmation = review::send(&self.participant, &incidents, review, time_left)?;
+        let confirmation = review::send(&participant, &incidents, review, time_left)?;
         Ok(confirmation.is_some())
     }
 }
@@ -74,9 +84,10 @@ impl RecorderBus {
 impl Bus for RecorderBus {
     fn graph(&self) -> Graph {
         let started = Instant::now();
-        let topics = self.participant.topics();
+        let participant = self.participant();
+        let topics = participant.topics();
         let mut ros = self.ros.lock();
-        while ros.take(&self.participant, &topics).is_ok()
+        while ros.take(&participant, &topics).is_ok()
             && !ros.is_complete()
             && started.elapsed() < ROS_NAMES_TIMEOUT
         {

@@ -67,7 +67,7 @@ impl record::Database for ServedDatabase {
     fn serve(&mut self, recorder: &RecorderView) -> anyhow::Result<()> {
         let Some(listener) = self.database.listener.take() else { return Ok(()) };
         let bus = RecorderBus {
-            participant: recorder.participant.clone(),
+            participant: recorder.participant.clone().into(),
             name: recorder.name.to_owned(),
             counts: recorder.counts.clone(),
             stats: recorder.stats.clone(),

@@ -11,7 +11,7 @@ use tidewire_shm::{ShmDomain, ShmOptions};
 use tidewire_transport::Prefix;
 use tidewire_transport::dds::{DdsOptions, DiscoveryRange};
 
-use super::core::ParticipantCore;
+use super::core::{Lineage, ParticipantCore};
 use super::interfaces::{self, InterfaceChoice};
 use super::network_watch::Reach;
 use super::{Participant, dispose};
@@ -122,7 +122,11 @@ impl Builder {
     /// [`BusError::Dds`] if the domain's ports are unavailable, or DDS Security rejects the
     /// participant: it never falls back to plain DDS. If shared memory fails while DDS runs, a
     /// warning is logged and DDS carries everything.
-    pub fn build(mut self) -> Result<Participant, BusError> {
+    pub fn build(self) -> Result<Participant, BusError> {
+        self.build_in(Lineage::default())
+    }
+
+    pub(super) fn build_in(mut self, lineage: Lineage) -> Result<Participant, BusError> {
         let domain = match self.domain {
             Some(domain) => domain,
             None => environment::default_domain()?,
@@ -162,7 +166,7 @@ impl Builder {
 
         let core = ParticipantCore::start(name, domain, prefix, dds, shm, multicast_interfaces);
         if let Some(reach) = reach {
-            core.watch_network(reach, self);
+            core.watch_network(reach, self, lineage);
         }
         Ok(Participant::new(core))
     }

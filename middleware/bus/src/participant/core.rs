@@ -77,7 +77,11 @@ pub(super) struct Network {
     pub watch: Option<NetworkWatch>,
     /// Builds a participant like this one, on the interfaces that the host has then.
     pub builder: Builder,
+    pub lineage: Lineage,
 }
+
+/// The newest of the participants that have replaced each other. All of them share this.
+pub(super) type Lineage = Arc<Mutex<Weak<ParticipantCore>>>;
 
 pub(crate) struct ParticipantCore {
     pub name: Arc<str>,
@@ -147,13 +151,13 @@ impl ParticipantCore {
         core
     }
 
-    pub(super) fn watch_network(&self, reach: Reach, builder: Builder) {
+    pub(super) fn watch_network(&self, reach: Reach, builder: Builder, lineage: Lineage) {
         let watch = NetworkWatch::start(reach.clone(), Waker(self.wakeups.clone()));
         let watch = watch.unwrap_or_else(|error| {
             tracing::info!(%error, "network interfaces that appear later go unnoticed");
             None
         });
-        self.network.get_or_init(|| Network { reach, watch, builder });
+        self.network.get_or_init(|| Network { reach, watch, builder, lineage });
     }
 
     fn receive_wakeups_from(self: &Arc<Self>, dds: &DdsParticipant) {

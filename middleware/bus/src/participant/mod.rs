@@ -24,6 +24,7 @@ mod interfaces;
 mod network_watch;
 mod points;
 mod refusals;
+mod rejoin;
 mod thread_refs;
 mod threads;
 mod types;
@@ -383,32 +384,6 @@ impl Participant {
         let raw_reader_kind =
             if has_local_writer { ReaderKind::Plain } else { ReaderKind::PlainOnDds };
         Self { raw_reader_kind, ..self.clone() }
-    }
-
-    /// Where DDS looks for other participants, in words, unless its own configuration decides that.
-    #[doc(hidden)]
-    pub fn reach(&self) -> Option<String> {
-        Some(self.core.network.get()?.reach.to_string())
-    }
-
-    /// Names, once, a network interface that came up too late for this participant and has others of
-    /// its domain. The participant is woken for that. A program that calls this is expected to
-    /// [`rejoin`](Self::rejoin), and all others warn their user.
-    #[doc(hidden)]
-    pub fn take_missed_interface(&self) -> Option<String> {
-        self.core.network.get()?.watch.as_ref()?.take_missed()
-    }
-
-    /// Another participant with the settings of this one, on the interfaces that the host has now.
-    ///
-    /// # Errors
-    /// It fails for the same reasons as [`Builder::build`].
-    #[doc(hidden)]
-    pub fn rejoin(&self) -> Result<Self, BusError> {
-        match self.core.network.get() {
-            Some(network) => network.builder.clone().build(),
-            None => Ok(self.clone()),
-        }
     }
 
     #[doc(hidden)]

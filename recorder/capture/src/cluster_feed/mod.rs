@@ -126,13 +126,7 @@ impl ClusterFeed {
         let Some(cluster) = store.attached_cluster() else { return Ok(None) };
         let log = cluster.replication.log;
         let membership = cluster.membership;
-
-        // The recorders exchange their GUID prefixes, so that each can declare a failed one dead.
-        // Writers would otherwise block on its readers.
-        let own_prefix = hex(&participant.guid_prefix());
-        let participant = participant.clone();
-        let on_peer_down = Box::new(move |prefix: &str| declare_dead(&participant, prefix));
-        membership.advertise(Some((own_prefix, on_peer_down)));
+        advertise(&*membership, participant);
 
         let proposer = Proposer::start(log.clone()).map_err(CaptureError::Thread)?;
         let now = Instant::now();
@@ -154,6 +148,11 @@ impl ClusterFeed {
             retry_at: now,
             is_stopping: false,
         }))
+    }
+
+    /// Tells the cluster of the participant that reads for this recorder from now on.
+    pub fn move_to(&self, participant: &Participant) {
+        advertise(&*self.membership, participant);
     }
 
     /// Replicates a topic's registration ahead of its samples.
@@ -403,6 +402,15 @@ fn needs_replication(sample: &Sample, store_id: Option<TopicId>) -> bool {
     // A dispose or unregister does not become a row.
     let is_for_table = store_id.is_none();
     !is_generated && !is_for_table
+}
+
+/// The recorders exchange their GUID prefixes, so that each can declare a failed one dead. Writers
+/// would otherwise block on its readers.
+fn advertise(membership: &dyn Membership, participant: &Participant) {
+    let own_prefix = hex(&participant.guid_prefix());
+    let participant = participant.clone();
+    let on_peer_down = Box::new(move |prefix: &str| declare_dead(&participant, prefix));
+    membership.advertise(Some((own_prefix, on_peer_down)));
 }
 
 /// Announces to the domain that a killed recorder is gone.

@@ -28,6 +28,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How often expired samples are evicted.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
 
+/// A new participant has found all writers after this long. Until then, a sweep would take them for
+/// gone.
+const REDISCOVERY_TIME: Duration = Duration::from_secs(10);
+
 /// After this many samples in a row the thread sweeps, if that is due, and updates its counters.
 const MAX_SAMPLES_PER_POLL: usize = 1024;
 
@@ -84,16 +88,19 @@ impl DurabilityWorker {
     pub fn run(mut self, recording: &StoreReader, feed: &Receiver<DurableSample>) {
         self.restore(recording);
 
-        let mut swept_at = Instant::now();
+        let mut sweep_due = Instant::now() + SWEEP_INTERVAL;
         loop {
+            if self.follow_recorder() {
+                sweep_due = Instant::now() + REDISCOVERY_TIME;
+            }
             let feed_state = self.poll_feed(feed);
             if feed_state == FeedState::Closed {
                 return;
             }
 
-            if swept_at.elapsed() >= SWEEP_INTERVAL {
+            if Instant::now() >= sweep_due {
                 self.sweep();
-                swept_at = Instant::now();
+                sweep_due = Instant::now() + SWEEP_INTERVAL;
             }
 
             // Requests wait for the backlog, so that a reader receives everything that was recorded
@@ -107,6 +114,18 @@ impl DurabilityWorker {
             self.stats.lock().kept =
                 self.topics.values().map(|topic| topic.cache.len() as u64).sum();
         }
+    }
+
+    /// Moves the service with the recorder to a later network. Returns whether it did.
+    fn follow_recorder(&mut self) -> bool {
+        if !self.participant.follow_successor() {
+            return false;
+        }
+        match DurabilityService::new(&self.participant) {
+            Ok(service) => self.service = service,
+            Err(error) => tracing::warn!(%error, "late readers on the new network get no history"),
+        }
+        true
     }
 
     /// Caches the samples that have arrived. It waits only for the first one.

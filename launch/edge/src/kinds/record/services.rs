@@ -15,8 +15,6 @@ const MAX_SLEEP: Duration = Duration::from_secs(1);
 
 /// Answers calls on a thread of its own, until it is dropped.
 pub struct RecorderServices {
-    /// The recorder appears in the ROS 2 graph until this is dropped.
-    _node: Node,
     stop: Stop,
     thread: Option<JoinHandle<()>>,
 }
@@ -28,16 +26,14 @@ impl RecorderServices {
         recorder: StatsHandle,
         pause: PauseSwitch,
     ) -> std::io::Result<Self> {
-        let services = Services::of_recorder(participant, takes_snapshots);
-        let node = Node::start_all(participant, vec![services.node()])?;
         let stop = Stop::default();
-        stop.also_wake(participant.waker());
+        let offer = ServiceOffer::new(participant, takes_snapshots, &stop)?;
         let thread = std::thread::Builder::new().name("services".into()).spawn({
             let participant = participant.clone();
             let stop = stop.clone();
-            move || answer(services, &participant, &recorder, &pause, &stop)
+            move || answer(offer, participant, &recorder, &pause, &stop)
         })?;
-        Ok(Self { _node: node, stop, thread: Some(thread) })
+        Ok(Self { stop, thread: Some(thread) })
     }
 }
 
@@ -50,21 +46,44 @@ impl Drop for RecorderServices {
     }
 }
 
+/// The services on one participant.
+struct ServiceOffer {
+    services: Services,
+    takes_snapshots: bool,
+    /// The recorder appears in the ROS 2 graph until this is dropped.
+    _node: Node,
+}
+
+impl ServiceOffer {
+    fn new(participant: &Participant, takes_snapshots: bool, stop: &Stop) -> std::io::Result<Self> {
+        let services = Services::of_recorder(participant, takes_snapshots);
+        let node = Node::start_all(participant, vec![services.node()])?;
+        stop.also_wake(participant.waker());
+        Ok(Self { services, takes_snapshots, _node: node })
+    }
+}
+
 fn answer(
-    mut services: Services,
-    participant: &Participant,
+    mut offer: ServiceOffer,
+    mut participant: Participant,
     recorder: &StatsHandle,
     pause: &PauseSwitch,
     stop: &Stop,
 ) {
     loop {
+        if participant.follow_successor() {
+            match ServiceOffer::new(&participant, offer.takes_snapshots, stop) {
+                Ok(moved) => offer = moved,
+                Err(error) => tracing::warn!(%error, "the new network gets no services of ROS 2"),
+            }
+        }
         let epoch = participant.epoch();
         if stop.is_set() {
             return;
         }
-        for call in services.take() {
+        for call in offer.services.take() {
             let reply = execute(call.request, recorder, pause);
-            services.reply(call, reply);
+            offer.services.reply(call, reply);
         }
         participant.doze(epoch, MAX_SLEEP);
     }

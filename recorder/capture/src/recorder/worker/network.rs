@@ -40,6 +40,9 @@ impl RecorderWorker {
         for topic in &mut self.topics {
             topic.begin_handover();
         }
+        if let Some(cluster_feed) = &self.cluster_feed {
+            cluster_feed.move_to(&participant);
+        }
         self.shared.attach(&participant);
         self.participant = participant;
         Ok(())
