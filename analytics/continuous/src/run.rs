@@ -106,10 +106,8 @@ pub fn run_counting(
     too_late: &AtomicU64,
     mut emit: impl FnMut(&Row),
 ) -> Result<(), StandingError> {
-    let writer = match (participant, &options.output) {
-        (Some(participant), Some(topic)) => {
-            Some(participant.writer::<line::Row>(topic, &Qos::event())?)
-        }
+    let mut output = match (participant, &options.output) {
+        (Some(participant), Some(topic)) => Some(OutputTopic::new(participant, topic)?),
         _ => None,
     };
     let Some(engine) = wait_for_recording(options, stop, stats) else { return Ok(()) };
@@ -138,10 +136,11 @@ pub fn run_counting(
             stats.until.store(until, Relaxed);
         }
 
+        let writer = output.as_mut().map(OutputTopic::current_writer).transpose()?;
         rows.sort_by_key(|row| row.time);
         for row in &rows {
             emit(row);
-            count_and_publish(row, writer.as_ref(), stats);
+            count_and_publish(row, writer, stats);
         }
 
         sleep_unless_stopped(poller.pause(), stop);
@@ -150,6 +149,30 @@ pub fn run_counting(
         }
     }
     late_rows.update(&mut poller)
+}
+
+/// The topic on which the rows are published.
+struct OutputTopic {
+    participant: Participant,
+    writer: Writer<line::Row>,
+}
+
+impl OutputTopic {
+    fn new(participant: &Participant, topic: &str) -> Result<Self, StandingError> {
+        let mut participant = participant.clone();
+        // From the first call on, the participant no longer asks the user for a restart.
+        participant.follow_network();
+        let writer = participant.writer(topic, &Qos::event())?;
+        Ok(Self { participant, writer })
+    }
+
+    /// The writer, which is replaced for a network that comes later.
+    fn current_writer(&mut self) -> Result<&Writer<line::Row>, StandingError> {
+        if self.participant.follow_network() {
+            self.writer = self.participant.writer(self.writer.topic(), self.writer.qos())?;
+        }
+        Ok(&self.writer)
+    }
 }
 
 /// Whether a replica group of the recording's cluster cannot be reached, which may pass.

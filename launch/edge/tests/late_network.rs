@@ -118,7 +118,7 @@ fn a_recorder_finds_a_later_network_and_misses_nothing_on_the_old_one() {
 }
 
 #[test]
-fn a_bridge_finds_a_later_network_and_other_programs_warn_of_it() {
+fn a_bridge_and_an_echo_find_a_later_network_and_a_writer_of_commands_warns_of_it() {
     let Some(robot) = Namespace::new() else { return };
     let [domain, office_domain] = [free_domain(), free_domain()];
     let endpoint = "tcp/127.0.0.1:7447";
@@ -128,10 +128,14 @@ fn a_bridge_finds_a_later_network_and_other_programs_warn_of_it() {
         start(&robot, &format!("bridge --site robot --domain {domain} --connect {endpoint}"));
     let office_bus = join(&robot, office_domain, Transports::default());
     let reader = office_bus.reader::<Anomaly>("far", &Qos::reliable()).unwrap();
-    let echo = Child::spawn(&mut command(&robot, &format!("topic echo near --domain {domain}")));
+    let echo = Child::spawn(&mut command(&robot, &format!("topic echo far --domain {domain}")));
+    let publish = format!("topic pub near tidewire::event::Anomaly {{}} --domain {domain}");
+    let publisher = Child::spawn(&mut command(&robot, &publish));
+    echo.line_where(TIMEOUT, |line| line.contains("waiting"));
+    publisher.line_where(TIMEOUT, |line| line.contains("writing"));
     let near_bus = join(&robot, domain, Transports::default());
     let near = near_bus.writer::<Anomaly>("near", &Qos::reliable()).unwrap();
-    near.wait_for_readers(2, TIMEOUT).unwrap();
+    near.wait_for_readers(1, TIMEOUT).unwrap();
 
     let lidar = robot.neighbour("10.9.1");
     let far_bus = join(&lidar, domain, DDS_ALONE);
@@ -141,7 +145,12 @@ fn a_bridge_finds_a_later_network_and_other_programs_warn_of_it() {
         reader.take().unwrap().is_some()
     });
 
-    let warning = echo.line_where(TIMEOUT, |line| line.contains("start it again"));
+    until("it is echoed", || {
+        write(&far, 0);
+        echo.lines_so_far().iter().any(|line| line.contains("score"))
+    });
+
+    let warning = publisher.line_where(TIMEOUT, |line| line.contains("start it again"));
     assert!(warning.contains("(10.9.1.1)"), "{warning}");
     // The new network has nobody of the office's domain, so that bridge was not disturbed.
     assert!(!office.lines_so_far().iter().any(|line| line.contains("starts over")));

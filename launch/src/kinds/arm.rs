@@ -38,6 +38,5 @@ params::declare! {
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let (participant, wiring, stats) = simulator::connect(spec, counts)?;
-    Ok(arm::run(&participant, &params::parse(spec)?, &wiring, stop.flag(), &stats)?)
+    simulator::run(spec, stop, counts, arm::run)
 }

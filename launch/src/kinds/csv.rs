@@ -184,7 +184,8 @@ fn remapped_topics(params: &ParamMap) -> Vec<String> {
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let (participant, wiring, stats) = simulator::connect(spec, counts)?;
+    let participant = spec.join()?;
+    let (wiring, stats) = simulator::wire(spec, counts)?;
     let options = params::validated(spec, options(&spec.params))?;
     let types = bus::registry(&spec.types)?;
     Ok(csv::run(&participant, &options, &types, &wiring, stop.flag(), &stats)?)

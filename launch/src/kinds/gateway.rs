@@ -44,6 +44,5 @@ params::declare! {
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let (participant, wiring, stats) = simulator::connect(spec, counts)?;
-    Ok(gateway::run(&participant, &params::parse(spec)?, &wiring, stop.flag(), &stats)?)
+    simulator::run(spec, stop, counts, gateway::run)
 }

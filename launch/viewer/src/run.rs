@@ -204,6 +204,9 @@ impl LiveSite {
             return;
         }
         self.last_discovery = Some(Instant::now());
+        if self.participant.follow_network() {
+            self.topics.clear();
+        }
 
         for topic in self.participant.topics() {
             let is_new = !self.topics.contains_key(&topic.name);

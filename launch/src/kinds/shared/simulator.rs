@@ -1,14 +1,16 @@
 //! What the simulators and the CSV player share: the options for injected faults, joining the bus,
 //! and the report of what they have written.
 
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer};
 use tidewire_bus::Participant;
-use tidewire_edge::base::{Counts, NodeSpec, Report, TopicReport, bus, time};
+use tidewire_edge::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, late_network, time};
 use tidewire_edge::kinds::kind::KindHooks;
 use tidewire_edge::kinds::params;
-use tidewire_sim::{Stats, Wiring};
+use tidewire_sim::{SimError, Stats, Wiring};
 
 params::declare! {
     /// Parameters of every simulator.
@@ -69,9 +71,29 @@ fn without_none<S: Serializer>(kinds: &Option<Vec<FaultKind>>, to: S) -> Result<
 pub const HOOKS: KindHooks =
     KindHooks { defaults: |launch, params| launch.default_point(params), ..KindHooks::NONE };
 
-/// Joins the bus and has `counts` report what the source writes.
-pub fn connect(spec: &NodeSpec, counts: &Counts) -> anyhow::Result<(Participant, Wiring, Stats)> {
-    let participant = spec.join()?;
+/// Runs a simulator, which starts over for a network that comes later.
+pub fn run<O: DeserializeOwned>(
+    spec: &NodeSpec,
+    stop: &Stop,
+    counts: &Counts,
+    simulate: fn(&Participant, &O, &Wiring, &AtomicBool, &Stats) -> Result<(), SimError>,
+) -> anyhow::Result<()> {
+    let options = params::parse(spec)?;
+    let mut is_first_attempt = true;
+    late_network::run(stop, counts, |attempt| {
+        let participant = attempt.participant(|| spec.join())?;
+        let (mut wiring, stats) = wire(spec, counts)?;
+        if !is_first_attempt {
+            // The readers that the launcher has named may have ended by now.
+            wiring.wait_for.clear();
+        }
+        is_first_attempt = false;
+        Ok(simulate(&participant, &options, &wiring, attempt.stop.flag(), &stats)?)
+    })
+}
+
+/// Says how a source writes, and has `counts` report what it has written.
+pub fn wire(spec: &NodeSpec, counts: &Counts) -> anyhow::Result<(Wiring, Stats)> {
     let wiring = Wiring {
         remap: spec.remap.clone(),
         profile: bus::profile(spec.qos.as_deref())?,
@@ -84,7 +106,7 @@ pub fn connect(spec: &NodeSpec, counts: &Counts) -> anyhow::Result<(Participant,
         let stats = stats.clone();
         move || report(&stats)
     });
-    Ok((participant, wiring, stats))
+    Ok((wiring, stats))
 }
 
 fn report(stats: &Stats) -> Report {

@@ -15,7 +15,7 @@ use tidewire_qos::Qos;
 
 use super::{TYPE_LOOKUP_TIMEOUT, discovery, subscribe};
 use crate::base::output::DIM;
-use crate::base::{Activity, Bus, Remedy, Stop, Usage, output, time};
+use crate::base::{Activity, Bus, Counts, Remedy, Stop, Usage, late_network, output, time};
 use crate::cli::bus::ros::Names;
 
 /// The wait for a sample is interrupted this often, to notice Ctrl-C and `--timeout`.
@@ -50,22 +50,31 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let stop = Stop::at_keyboard()?;
     let registry = args.bus.registry()?;
     let profile = args.bus.profile()?;
-    let participant = args.bus.participant("topic-echo")?;
+    let mut remaining = args.n.unwrap_or(u64::MAX);
+    late_network::run(&stop, &Counts::default(), |attempt| {
+        let participant = attempt.participant(|| args.bus.participant("topic-echo"))?;
 
-    let topic = args.names.on_bus(&args.topic);
-    // A new writer of the topic waits for the reader below.
-    let _follower = participant.follow_topics(&[&topic], &[""; 0])?;
+        let topic = args.names.on_bus(&args.topic);
+        // A new writer of the topic waits for the reader below.
+        let _follower = participant.follow_topics(&[&topic], &[""; 0])?;
+        announce(args);
+        let Some(info) =
+            discovery::wait_for_writer(&participant, &topic, args.timeout, &attempt.stop)?
+        else {
+            return Ok(());
+        };
+
+        let ty = registry.get(&info.type_name).or_else(|| request_type(&participant, &info));
+        let qos = subscribe::reader_qos(&info, profile.as_ref());
+        let reader = open_reader(args, &participant, &info, ty.as_ref(), &qos)?;
+        print_samples(args, &reader, ty.as_deref(), &mut remaining, &attempt.stop, json)
+    })
+}
+
+fn announce(args: &Args) {
     Activity::new(format!("waiting for samples of `{}` in domain {}", args.topic, args.bus.domain))
         .ending(args.n.map(|n| format!("after {}", output::number(n, "sample"))))
         .announce();
-    let Some(info) = discovery::wait_for_writer(&participant, &topic, args.timeout, &stop)? else {
-        return Ok(());
-    };
-
-    let ty = registry.get(&info.type_name).or_else(|| request_type(&participant, &info));
-    let qos = subscribe::reader_qos(&info, profile.as_ref());
-    let reader = open_reader(args, &participant, &info, ty.as_ref(), &qos)?;
-    print_samples(args, &reader, ty.as_deref(), &stop, json)
 }
 
 /// Asks the topic's endpoints for their type, and tells the user if that fails.
@@ -110,13 +119,13 @@ fn print_samples(
     args: &Args,
     reader: &RawReader,
     ty: Option<&TypeDescriptor>,
+    remaining: &mut u64,
     stop: &Stop,
     json: bool,
 ) -> anyhow::Result<()> {
     let keys = ty.and_then(KeyReader::new);
-    let mut remaining = args.n.unwrap_or(u64::MAX);
     let mut last_sample = Instant::now();
-    while remaining > 0 && !stop.is_set() {
+    while *remaining > 0 && !stop.is_set() {
         let Some(mut sample) = reader.recv_timeout(RECEIVE_TIMEOUT)? else {
             if let Some(timeout) = args.timeout
                 && last_sample.elapsed() >= timeout
@@ -129,7 +138,7 @@ fn print_samples(
             take_point_from_key(&mut sample, keys);
         }
         last_sample = Instant::now();
-        remaining -= 1;
+        *remaining -= 1;
         if json {
             print_json(&sample, ty)?;
         } else {

@@ -58,6 +58,10 @@ impl<'a> Subscriptions<'a> {
     /// Subscribes to new topics, and updates the writers of known ones. Returns a warning for each
     /// unreadable topic, and fails only if no other topic can appear.
     pub fn refresh(&mut self) -> anyhow::Result<Vec<String>> {
+        if self.participant.follow_network() {
+            // The measurements begin anew, since the change of readers would distort them.
+            self.measured.clear();
+        }
         let mut warnings = Vec::new();
         for info in self.participant.topics() {
             if let Some(known) = self.measured.iter_mut().find(|topic| topic.info.name == info.name)

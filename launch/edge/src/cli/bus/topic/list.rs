@@ -25,12 +25,13 @@ pub struct Args {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let participant = args.bus.participant("topic-list")?;
+    let mut participant = args.bus.participant("topic-list")?;
     let registry = args.bus.registry()?;
     let stop = Stop::at_keyboard()?;
     if args.watch {
         Activity::new(format!("watching the topics of domain {}", args.bus.domain)).announce();
         return discovery::redraw_until_stopped(&stop, || {
+            participant.follow_network();
             let mut topics = discovery::sorted_topics(&participant);
             topics.retain(|topic| args.names.lists(topic));
             if json {
