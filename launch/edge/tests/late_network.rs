@@ -118,6 +118,75 @@ fn a_recorder_finds_a_later_network_and_misses_nothing_on_the_old_one() {
 }
 
 #[test]
+fn a_recorder_counts_what_it_misses_while_its_address_changes() {
+    let Some(lidar) = Namespace::new() else { return };
+    let robot = lidar.neighbour("10.9.1");
+    let domain = free_domain();
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let far_bus = join(&lidar, domain, DDS_ALONE);
+    let far = far_bus.writer::<Anomaly>("far", &Qos::reliable()).unwrap();
+    let line = format!("record --json --peer 10.9.1.1 --domain {domain} -d {}", dir.display());
+    let mut recorder = Child::spawn(robot.command(PROGRAM).args(line.split(' ')));
+
+    let mut written = 0;
+    for address in ["10.9.1.3", "10.9.1.4"] {
+        write_until_recorded(&far, &mut written, dir);
+        robot.ip("address flush dev eth0");
+        for _ in 0..10 {
+            write(&far, written);
+            written += 1;
+        }
+        robot.ip(&format!("address add {address}/24 dev eth0"));
+    }
+    write_until_recorded(&far, &mut written, dir);
+    let summary = recorder.finish(libc::SIGINT);
+
+    let scores = scores(dir, "far");
+    let missing = scores[scores.len() - 1] - scores[0] + 1 - scores.len();
+    assert!(missing >= 20, "{scores:?}");
+    assert_eq!(summary["topics"]["far"]["lost"], missing, "{summary}");
+}
+
+/// Counts on from `written`, until one of the new samples is in the recording.
+fn write_until_recorded(writer: &Writer<Anomaly>, written: &mut usize, dir: &Path) {
+    let first = *written;
+    until("a new sample is recorded", || {
+        write(writer, *written);
+        *written += 1;
+        std::thread::sleep(Duration::from_millis(50));
+        recorded::count(dir, "far") > 0 && scores(dir, "far").last() >= Some(&first)
+    });
+}
+
+#[test]
+fn a_recorder_serves_history_and_ros_on_a_later_network() {
+    let Some(robot) = Namespace::new() else { return };
+    let domain = free_domain();
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let line = format!("record --durable --ros --domain {domain} -d {}", dir.display());
+    let _recorder = start(&robot, &line);
+    let transient = Qos { durability: Durability::Transient, ..Qos::event() };
+    let near_bus = join(&robot, domain, Transports::default());
+    let writer = near_bus.writer::<Anomaly>("rt/state", &transient).unwrap();
+    write(&writer, 7);
+    until("it is recorded", || recorded::count(dir, "rt/state") == 1);
+
+    // The writer stays on loopback, so only the recorder can pass its sample on.
+    let console = robot.neighbour("10.9.1");
+    let far_bus = join(&console, domain, DDS_ALONE);
+    until("the service is there", || !far_bus.durability_services().is_empty());
+    let reader = far_bus.reader::<Anomaly>("rt/state", &transient).unwrap();
+
+    assert_eq!(reader.recv_timeout(TIMEOUT).unwrap().unwrap().data.score, 7.0);
+    until("the recorder can be paused from there", || {
+        let topics = far_bus.topics();
+        topics.iter().any(|topic| topic.name == "rq/rosbag2_recorder/pauseRequest")
+    });
+}
+
+#[test]
 fn a_bridge_and_an_echo_find_a_later_network_and_a_writer_of_commands_warns_of_it() {
     let Some(robot) = Namespace::new() else { return };
     let [domain, office_domain] = [free_domain(), free_domain()];

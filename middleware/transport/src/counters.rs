@@ -47,6 +47,7 @@ pub struct SequenceGaps {
     current: Option<(Guid, u64)>,
     /// The highest number of each writer, as of the end of its last run.
     others: HashMap<Guid, u64>,
+    firsts: HashMap<Guid, u64>,
 }
 
 /// What [`SequenceGaps::observe`] makes of one sequence number.
@@ -75,6 +76,7 @@ impl SequenceGaps {
                 }
                 let Some(last) = self.others.get(&writer) else {
                     self.current = Some((writer, sequence));
+                    self.firsts.insert(writer, sequence);
                     return Arrival::New { missed: 0 };
                 };
                 let (_, last) = self.current.insert((writer, *last));
@@ -103,6 +105,12 @@ impl SequenceGaps {
         }
     }
 
+    /// The first number seen of `writer`.
+    #[doc(hidden)]
+    pub fn first(&self, writer: Guid) -> Option<u64> {
+        self.firsts.get(&writer).copied()
+    }
+
     /// The last number seen of `writer`; 0 if there is none.
     pub fn last(&self, writer: Guid) -> u64 {
         match self.current {
@@ -120,11 +128,15 @@ impl SequenceGaps {
     pub fn retain(&mut self, mut keep: impl FnMut(&Guid) -> bool) {
         self.others.retain(|writer, _| keep(writer));
         self.current = self.current.filter(|(writer, _)| keep(writer));
+        let current = self.current.map(|(writer, _)| writer);
+        self.firsts
+            .retain(|writer, _| current == Some(*writer) || self.others.contains_key(writer));
     }
 
     /// Forgets a writer that is gone.
     pub fn forget(&mut self, writer: &Guid) {
         self.others.remove(writer);
+        self.firsts.remove(writer);
         if self.current.is_some_and(|(current, _)| current == *writer) {
             self.current = None;
         }

@@ -3,8 +3,7 @@
 //! The nodes are mostly small scripts in a [`Sandbox`]. A step is a change that the resource
 //! manager reports, as `node setting value: reason`.
 
-use tidewire_tests::shards::Groups;
-use tidewire_tests::{Server, free_address, memory_kib};
+use tidewire_tests::{Groups, Server, free_address, memory_kib};
 
 use super::*;
 
@@ -258,7 +257,7 @@ fn an_import_ends_at_the_limit_of_series() {
         (0..6000).map(|id| format!("{},x{id:01000},1\n", 1_767_225_600 + id)).collect();
     sandbox.write("orders.csv", &format!("time,id,price\n{rows}"));
 
-    let mut import = sandbox.command("import orders.csv -d plant --tags id");
+    let mut import = sandbox.command("import orders.csv -d plant --tag id");
     let output = CommandOutput::of(import.env("TIDEWIRE_MEMORY", "64MiB"));
 
     output.stderr_contains(&["orders.csv", "a field instead of a tag"]);
@@ -270,8 +269,10 @@ fn a_script_cannot_make_series_beyond_the_limit() {
     sandbox.write("rules.yaml", r#"rules: [{script: 'tags["id"] = note;'}]"#);
     let server = small_server(&sandbox, "-d plant --rules rules.yaml");
 
-    let lines: String = (0..6000).map(|id| format!("orders note=\"{id:01000}\" {id}\n")).collect();
-    server.write_lines(lines);
+    let lines = Vec::from_iter((0..6000).map(|id| format!("orders note=\"{id:01000}\" {id}\n")));
+    for request in lines.chunks(1000) {
+        server.write_lines(request.concat());
+    }
 
     let count = |rows| server.sql(&format!("SELECT count(*) FROM {rows}")).parse::<u32>().unwrap();
     let refused = count("quarantine WHERE reason LIKE 'no more series%'");
@@ -286,8 +287,8 @@ fn two_groups_take_more_series_than_one_and_then_refuse_further_ones() {
     let server = small_server(&sandbox, &format!("-d west --cluster {west} --group west"));
     let _east =
         small_server(&sandbox, &format!("-d east --cluster {east} --group east --join {west}"));
-    Groups::await_map(&sandbox.dir.join("west"), "both groups own rows", |map| {
-        map.ids().count() == 2 && map.moves().next().is_none()
+    Groups::await_map(&sandbox.dir.path().join("west"), "both groups own rows", |map| {
+        map.ids().len() == 2 && map.moves().next().is_none()
     });
 
     let refusal = (0..30).find_map(|batch| {

@@ -1,6 +1,7 @@
 //! The reader of serialised payloads, for programs that pass samples on, such as recorders and
 //! bridges.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -27,6 +28,13 @@ impl RawReader {
     #[doc(hidden)]
     pub fn has_pending_samples(&self) -> bool {
         self.core.has_pending_samples()
+    }
+
+    /// The first and the last sequence number that have arrived from a writer over DDS.
+    #[doc(hidden)]
+    pub fn arrived_sequences(&self, writer: Guid) -> Option<RangeInclusive<u64>> {
+        let arrivals = self.core.incoming.arrivals.lock();
+        Some(arrivals.gaps.first(writer)?..=arrivals.gaps.last(writer))
     }
 
     /// Prepares for a writer that has appeared: see

@@ -89,6 +89,9 @@ impl TopicRecorder {
         let throttled = self.throttle.as_ref().map_or(0, |throttle| throttle.dropped);
         self.stats.filtered = filtered_in_readers + self.filtered_in_recorder + throttled;
 
+        if self.handover.is_none() {
+            self.lost_by_former_readers += self.interrupted_writers.take_missed(&self.readers);
+        }
         let lost_on_bus: u64 =
             self.recorded_readers().iter().map(|class| class.reader.lost()).sum();
         self.stats.lost =

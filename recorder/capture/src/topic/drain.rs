@@ -192,6 +192,10 @@ impl TopicRecorder {
             self.lost_by_former_readers += reader.lost();
             self.filtered_in_recorder += reader.filtered();
         }
+        self.lost_by_former_readers += self.interrupted_writers.take_missed(&former_readers);
+        for writer in self.writer_classes.keys() {
+            self.interrupted_writers.note(*writer, &former_readers);
+        }
 
         self.delivered_by_former_readers.include(std::mem::take(&mut self.delivered));
         let pauses = self.pauses();

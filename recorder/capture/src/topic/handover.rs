@@ -3,8 +3,12 @@
 //! For some seconds both participants read. The former readers are recorded, and the samples of the
 //! new ones are held. At the end, those are recorded that the former readers have not delivered,
 //! which their sequence numbers show.
+//!
+//! After a change of address the former readers get nothing more. What is written until the new ones
+//! match is then lost, and counted.
 
 use std::collections::{HashMap, VecDeque};
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use tidewire_idl::{Guid, Sample};
@@ -45,6 +49,34 @@ impl Delivered {
             *highest = sequence.max(*highest);
         }
     }
+}
+
+/// The last sequence number that former readers have had of each writer, until new ones get its next.
+#[derive(Default)]
+pub(super) struct InterruptedWriters(HashMap<Guid, u64>);
+
+impl InterruptedWriters {
+    pub fn note(&mut self, writer: Guid, former_readers: &[ClassReader]) {
+        if let Some(last) = arrivals(writer, former_readers).map(|numbers| *numbers.end()).max() {
+            self.0.insert(writer, last);
+        }
+    }
+
+    /// Forgets the writers that have reached `readers`, and returns how many samples lie in between.
+    pub fn take_missed(&mut self, readers: &[ClassReader]) -> u64 {
+        let mut missed = 0;
+        self.0.retain(|writer, last| {
+            let first = arrivals(*writer, readers).map(|numbers| *numbers.start()).min();
+            let Some(first) = first else { return true };
+            missed += first.saturating_sub(last.saturating_add(1));
+            false
+        });
+        missed
+    }
+}
+
+fn arrivals(writer: Guid, readers: &[ClassReader]) -> impl Iterator<Item = RangeInclusive<u64>> {
+    readers.iter().filter_map(move |class| class.reader.arrived_sequences(writer))
 }
 
 pub(super) struct Handover {

@@ -44,7 +44,7 @@ use counters::UnsyncedBatch;
 pub(crate) use counters::{Appended, NO_SYNC_NEEDED};
 pub(crate) use drain::{AppendedPrefix, NO_CUTOFF};
 use filter::ContentFilter;
-use handover::{Delivered, Handover};
+use handover::{Delivered, Handover, InterruptedWriters};
 use readers::ClassReader;
 
 /// Takes a topic's samples from the bus and hands them to the store.
@@ -85,6 +85,7 @@ pub(crate) struct TopicRecorder {
     delivered: Delivered,
     delivered_by_former_readers: Delivered,
     lost_by_former_readers: u64,
+    interrupted_writers: InterruptedWriters,
     /// Every writer that has had a reader so far, with the QoS class of that reader.
     writer_classes: HashMap<Guid, QosClass>,
     /// Writers whose type has the name of the topic's, and other members. Their samples are
@@ -183,6 +184,7 @@ impl TopicRecorder {
             delivered: Delivered::default(),
             delivered_by_former_readers: Delivered::default(),
             lost_by_former_readers: 0,
+            interrupted_writers: InterruptedWriters::default(),
             writer_classes: HashMap::new(),
             mismatched_writers: HashSet::new(),
             proxy_writers: HashSet::new(),
