@@ -43,6 +43,10 @@ ROSBAG2 = {
     # No release of rosbag2 has this request.
     "resume": ("Resume", {"sec": int32, "nanosec": uint32}, NOTHING),
 }
+LYRICAL = {
+    **ROSBAG2,
+    "resume": ("Resume", {"sec": int32, "nanosec": uint32, "mode": int32, "topic": str}, {"return_code": int32, "error_string": str}),
+}
 
 
 def emit(event, **fields):
@@ -130,13 +134,13 @@ def gripper(participant):
     return {"publish": publish}
 
 
-def operator(participant):
+def operator(participant, services=ROSBAG2):
     """Calls the services of rosbag2."""
     numbers = itertools.count(1)
     clients = {}
 
     def client(name):
-        kind, request, response = ROSBAG2[name.split("/")[-1]]
+        kind, request, response = services[name.split("/")[-1]]
         requests, replies = service_topics(participant, name, f"rosbag2_interfaces::srv::dds_::{kind}", request, response)
         qos = with_data(f"clientid={len(clients)};")
         return DataWriter(participant, requests, qos), DataReader(participant, replies, qos)
@@ -154,14 +158,15 @@ def operator(participant):
     def call(name, *arguments):
         header = send(name, *arguments)
         (reply,) = wait_for("the reply", lambda: [it for it in valid(clients[name][1]) if (it.client, it.number) == header])
-        (member,) = ROSBAG2[name.split("/")[-1]][2]
+        member, *_ = services[name.split("/")[-1]][2]
         emit("replied", value=None if member in NOTHING else getattr(reply, member))
 
     return {"call": call, "send": send}
 
 
 def main():
-    commands = {"gripper": gripper, "operator": operator}[sys.argv[1]](DomainParticipant(int(sys.argv[2])))
+    roles = {"gripper": gripper, "operator": operator, "lyrical": lambda participant: operator(participant, LYRICAL)}
+    commands = roles[sys.argv[1]](DomainParticipant(int(sys.argv[2])))
     emit("ready")
     for line in sys.stdin:
         name, *arguments = line.split()

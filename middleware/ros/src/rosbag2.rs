@@ -1,4 +1,5 @@
 //! The services of rosbag2's recorder and player, as `rosbag2_interfaces` of Jazzy defines them.
+//! `resume` also takes the request of Lyrical.
 //!
 //! They let the tools of ROS 2 control Tidewire's recorder and player. This module only translates:
 //! its owner takes each [`Call`], carries it out, and replies.
@@ -76,6 +77,13 @@ struct ServiceDefinition {
 /// ROS 2 gives a message without members one of this type.
 const NOTHING: &str = "uint8";
 
+/// From Lyrical on, a request to resume may name a time, and its response has a status.
+const REVISED_RESUME: &str = "
+    @final struct RevisedRequest { Time value; int32 resume_mode; string tracking_topic_name; };
+    @final struct RevisedResponse { int32 return_code; string error_string; };";
+const RETURN_CODE_SUCCESS: i32 = 0;
+const RETURN_CODE_RESUME_FAILED: i32 = 3;
+
 /// The recorder and the player both offer these.
 static PAUSE_SERVICES: [ServiceDefinition; 4] = [
     ServiceDefinition {
@@ -137,7 +145,7 @@ static PLAYBACK_SERVICES: [ServiceDefinition; 6] = [
         type_name: "Seek",
         request: "Time",
         response: "boolean",
-        read: read_seek,
+        read: |time| read_time(time).map(Request::Seek),
     },
     ServiceDefinition {
         name: "play_next",
@@ -162,10 +170,17 @@ static PLAYBACK_SERVICES: [ServiceDefinition; 6] = [
     },
 ];
 
-fn read_seek(time: &Value) -> Option<Request> {
+fn read_time(time: &Value) -> Option<i64> {
     let seconds = time.get("sec")?.as_i64()?;
     let nanoseconds = time.get("nanosec")?.as_i64()?;
-    Some(Request::Seek(seconds * 1_000_000_000 + nanoseconds))
+    Some(seconds * 1_000_000_000 + nanoseconds)
+}
+
+fn resume_status(return_code: i32, error: &str) -> Value {
+    Value::Struct(vec![
+        ("return_code".to_owned(), Value::I32(return_code)),
+        ("error_string".to_owned(), Value::String(error.to_owned())),
+    ])
 }
 
 fn read_burst(count: &Value) -> Option<Request> {
@@ -176,10 +191,12 @@ fn read_burst(count: &Value) -> Option<Request> {
 impl ServiceDefinition {
     fn offer(&self, participant: &Participant, node: &str) -> Result<Server, ServiceError> {
         let Self { name, type_name, request, response, .. } = self;
+        let revision = if *name == "resume" { REVISED_RESUME } else { "" };
         let idl = format!(
             "@final struct Time {{ int32 sec; uint32 nanosec; }};
              @final struct Request {{ {request} value; }};
-             @final struct Response {{ {response} value; }};"
+             @final struct Response {{ {response} value; }};
+             {revision}"
         );
         let service =
             Service::new(format!("/{node}/{name}"), "rosbag2_interfaces", type_name, &idl)?;
@@ -245,7 +262,11 @@ impl Services {
         let mut calls = Vec::new();
         for (index, (definition, server)) in self.servers.iter_mut().enumerate() {
             while let Some((caller, request)) = server.take() {
-                if let Some(request) = request.get("value").and_then(definition.read) {
+                let Some(value) = request.get("value") else { continue };
+                if caller.is_revised && read_time(value) != Some(0) {
+                    let error = "Tidewire resumes only at once: leave resume_time at 0";
+                    server.reply(caller, resume_status(RETURN_CODE_RESUME_FAILED, error));
+                } else if let Some(request) = (definition.read)(value) {
                     calls.push(Call { request, server: index, caller });
                 }
             }
@@ -258,13 +279,16 @@ impl Services {
 
     /// Answers a call that [`take`](Self::take) has returned.
     pub fn reply(&mut self, call: Call, reply: Reply) {
+        let (_, server) = &mut self.servers[call.server];
+        if call.caller.is_revised {
+            return server.reply(call.caller, resume_status(RETURN_CODE_SUCCESS, ""));
+        }
         let value = match reply {
             Reply::Empty => Value::U8(0),
             Reply::Bool(value) => Value::Bool(value),
             Reply::Rate(rate) => Value::F64(rate),
             Reply::Count(count) => Value::U64(count),
         };
-        let (_, server) = &mut self.servers[call.server];
         server.reply(call.caller, Value::Struct(vec![("value".to_owned(), value)]));
     }
 }

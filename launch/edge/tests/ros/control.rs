@@ -172,6 +172,25 @@ fn a_client_on_rmw_cyclonedds_controls_the_player() {
 }
 
 #[test]
+fn a_client_of_lyrical_resumes_the_recorder_but_cannot_name_a_time() {
+    let domain = free_domain();
+    let scratch = scratch();
+    let operator = start_on_rmw_cyclonedds("lyrical", domain);
+    let recorder =
+        Child::spawn(&mut tidewire_in(domain, &["record", "--ros", "-o", text(scratch.path())]));
+
+    let calls = [
+        ("pause", Value::Null),
+        ("resume 60 0 0 \"\"", json!(3)),
+        ("is_paused", json!(true)),
+        ("resume 0 0 0 \"\"", json!(0)),
+        ("is_paused", json!(false)),
+    ];
+    assert_replies(&operator, "rosbag2_recorder", &calls);
+    stop(recorder);
+}
+
+#[test]
 fn a_node_on_rmw_cyclonedds_describes_its_type() {
     let domain = free_domain();
     let scratch = scratch();

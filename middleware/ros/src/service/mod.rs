@@ -34,11 +34,18 @@ pub(crate) struct Service {
     reply_topic: RawTopic,
     request: TypeHandle,
     response: TypeHandle,
+    revision: Option<Revision>,
+}
+
+/// The members that a later release of ROS 2 has given a service, under the same names of types.
+struct Revision {
+    request: TypeHandle,
+    response: TypeHandle,
 }
 
 impl Service {
     /// Describes the service `name` of the type `package/srv/type_name`. `idl` must define the
-    /// structs `Request` and `Response`.
+    /// structs `Request` and `Response`, and may define `RevisedRequest` and `RevisedResponse`.
     pub fn new(
         name: String,
         package: &str,
@@ -49,6 +56,7 @@ impl Service {
         let mut types = TypeRegistry::new();
         types.add_str("service.idl", idl).map_err(|_| invalid())?;
 
+        let revised = types.get("RevisedRequest").zip(types.get("RevisedResponse"));
         let on_bus = format!("{package}::srv::dds_::{type_name}");
         Ok(Self {
             request_topic: RawTopic::new(
@@ -63,6 +71,7 @@ impl Service {
             ),
             request: types.get("Request").ok_or_else(invalid)?,
             response: types.get("Response").ok_or_else(invalid)?,
+            revision: revised.map(|(request, response)| Revision { request, response }),
             name,
         })
     }

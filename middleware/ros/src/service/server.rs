@@ -28,6 +28,8 @@ pub(crate) struct Caller {
     request: SampleInfo,
     /// The header that the reply has to repeat, if the client's middleware uses one.
     header: Option<Header>,
+    /// Whether the client has the revised definition of the service.
+    pub is_revised: bool,
 }
 
 impl Caller {
@@ -113,8 +115,15 @@ impl Server {
 
     fn decode(&self, sample: &Sample) -> Option<(Caller, Value)> {
         let (header, payload) = Dialect::of(&sample.info.writer).split(&sample.payload)?;
-        let request = tidewire_idl::decode(&self.service.request, &payload).ok()?;
-        Some((Caller { request: sample.info.clone(), header }, request))
+        let original = tidewire_idl::decode(&self.service.request, &payload);
+        let is_revised = original.is_err();
+        let request = match original {
+            Ok(request) => request,
+            Err(_) => {
+                tidewire_idl::decode(&self.service.revision.as_ref()?.request, &payload).ok()?
+            }
+        };
+        Some((Caller { request: sample.info.clone(), header, is_revised }, request))
     }
 
     /// Sends the replies whose client can receive them now, or whose deadline has passed.
@@ -145,8 +154,11 @@ impl Server {
     }
 
     fn send(&self, reply: &UnsentReply) -> Result<(), ServiceError> {
-        let payload =
-            tidewire_idl::encode(&self.service.response, &reply.response, Encoding::XCDR1)?;
+        let ty = match &self.service.revision {
+            Some(revision) if reply.caller.is_revised => &revision.response,
+            _ => &self.service.response,
+        };
+        let payload = tidewire_idl::encode(ty, &reply.response, Encoding::XCDR1)?;
         match reply.caller.header {
             Some(header) => self.replies.write(&header.insert_into(&payload), now_ns(), None)?,
             None => self.replies.write_reply(&payload, &reply.caller.request)?,
