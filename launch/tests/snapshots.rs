@@ -159,3 +159,19 @@ fn a_snapshot_outlives_its_recorder_and_is_shown_with_the_incident_of_its_site()
     let mut view = command(&view.split(' ').skip(1).collect::<Vec<_>>());
     exits_with(0, &view.arg("--save").arg(dir.path().join("fault.rrd")).output().unwrap());
 }
+
+#[test]
+fn a_server_imports_the_snapshots_that_are_uploaded_to_its_recording() {
+    let dir = tempfile::tempdir().unwrap();
+    let robot = dir.path().join("robot");
+    let office = dir.path().join("office");
+    take_interrupted_snapshot(&robot);
+    let mut serve = command_from_line("serve --http 127.0.0.1:0 -d");
+    let _server = KillOnDrop::spawn(serve.arg(&office).stdout(Stdio::null()));
+    until("the recording", || StoreReader::open(&office).is_ok());
+
+    upload_motor_topic(robot, &office, dir.path().join("cursor"));
+
+    until("the import", || snapshots("info --json", &office)[0]["complete"] == true);
+    assert_eq!(sample_count(&office, "rt/motor"), 5);
+}

@@ -14,6 +14,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, bail};
 use serde::Deserialize;
+use tidewire_capture::upload::UploadImporter;
 use tidewire_cluster::Cluster;
 use tidewire_edge::base::{Counts, NodeSpec, Stop};
 use tidewire_edge::kinds::ingress::mqtt::Mqtt;
@@ -176,6 +177,7 @@ fn serve(
         subscription: subscription.clone(),
     };
     reporter.provide_live(counts, store.clone());
+    let importer = UploadImporter::start(store.clone())?;
 
     // Another member may send files that replace this recording, or new settings.
     let must_reopen =
@@ -183,6 +185,9 @@ fn serve(
     let cluster_failure = || cluster.as_ref().and_then(Cluster::failure);
     let poll = || {
         counts.pace(&store);
+        if let Some(error) = importer.take_error() {
+            tracing::warn!("cannot import uploaded snapshots: {error}");
+        }
         must_reopen() || cluster_failure().is_some()
     };
     let mqtt_outcome = match &subscription {
@@ -202,6 +207,7 @@ fn serve(
 
     // Whatever writes to the store ends before the cluster does, and the store ends last.
     server.inner.stop();
+    drop(importer);
     drop(background);
     drop(cluster);
     let mut stats = StoreStats::of(&store);

@@ -1,4 +1,4 @@
-//! The thread with which a running recorder imports the snapshots that other sites upload.
+//! The thread with which a recorder or a server imports the snapshots that other sites upload.
 //!
 //! A bridge leaves their chunks as files in the recording's folder, since only the recorder may
 //! write to the store. An import waits for the disk, so it does not run on the thread that reads
@@ -20,7 +20,8 @@ use super::inbox;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The handle of the thread. Dropping it waits for the current chunk, and releases the store.
-pub(crate) struct UploadImporter {
+#[doc(hidden)]
+pub struct UploadImporter {
     /// Nothing is ever sent. The thread ends when the channel closes.
     stop: Option<Sender<()>>,
     errors: Receiver<UploadError>,

@@ -28,12 +28,13 @@ mod duplicates;
 mod error;
 pub mod fuzzing;
 mod import;
-pub(crate) mod importer;
+mod importer;
 mod inbox;
 mod outbox;
 mod topic_stream;
 
 pub use error::UploadError;
 pub use import::import;
+pub use importer::UploadImporter;
 pub use inbox::deliver;
 pub use outbox::Outbox;

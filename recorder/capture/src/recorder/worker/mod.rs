@@ -37,7 +37,7 @@ use crate::snapshots::buffer::SnapshotBuffer;
 use crate::snapshots::lister::SnapshotLister;
 use crate::topic::TopicRecorder;
 use crate::types::TypeResolver;
-use crate::upload::importer::UploadImporter;
+use crate::upload::UploadImporter;
 
 /// The public handles promise counters that are no older than this, while samples arrive.
 const STATS_INTERVAL: Duration = Duration::from_millis(100);
