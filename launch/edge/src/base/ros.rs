@@ -4,8 +4,9 @@
 //! They apply only after [`obey`], as with `--ros`. The "reach" is the set of hosts that they let a
 //! participant talk to. The "choices" are what the user's own options decide, such as `--peer`.
 
+use std::ffi::OsStr;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidewire_bus::Backend;
@@ -25,6 +26,35 @@ static ONLY_LISTENS: AtomicBool = AtomicBool::new(false);
 /// on files is never stopped.
 pub fn obey() {
     OBEYS.store(true, Ordering::Relaxed);
+}
+
+/// The packages of the sourced workspace, unless its nodes can describe their types. All of them take
+/// more memory than the few types that are asked for.
+pub(crate) fn undescribed_packages() -> Vec<PathBuf> {
+    // The releases are named in alphabetical order, and Iron brought the descriptions.
+    if std::env::var("ROS_DISTRO").is_ok_and(|release| release.as_str() >= "iron") {
+        return Vec::new();
+    }
+    std::env::var_os("AMENT_PREFIX_PATH").map(|prefixes| packages(&prefixes)).unwrap_or_default()
+}
+
+/// The folders of the packages with messages. Of two with the same name the first wins, as an
+/// overlay does.
+pub(crate) fn packages(prefixes: &OsStr) -> Vec<PathBuf> {
+    let mut packages: Vec<PathBuf> = Vec::new();
+    for prefix in std::env::split_paths(prefixes) {
+        let entries = std::fs::read_dir(prefix.join("share")).into_iter().flatten().flatten();
+        let mut in_prefix: Vec<PathBuf> =
+            entries.map(|entry| entry.path()).filter(|dir| has_types(dir)).collect();
+        in_prefix.retain(|dir| packages.iter().all(|known| known.file_name() != dir.file_name()));
+        in_prefix.sort();
+        packages.extend(in_prefix);
+    }
+    packages
+}
+
+fn has_types(package: &Path) -> bool {
+    ["msg", "srv", "action"].iter().any(|kind| package.join(kind).is_dir())
 }
 
 /// Declares that this process publishes nothing that a robot would act on, so that it may answer

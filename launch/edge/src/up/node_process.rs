@@ -37,7 +37,7 @@ const SAME_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// Runs the node of a JSON spec.
 pub fn run(spec: &str) -> anyhow::Result<()> {
-    let spec: NodeSpec =
+    let mut spec: NodeSpec =
         serde_json::from_str(spec).context("the node's specification is invalid")?;
     // A node that needs an interpreter starts over in it, and then passes this point.
     if let Some(exec) = kinds::find(&spec.kind).and_then(|kind| kind.hooks.exec) {
@@ -45,6 +45,9 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     }
     if std::env::var_os(OBEY_ROS_ENV).is_some() {
         ros::obey();
+        if spec.types.is_empty() {
+            spec.types = ros::undescribed_packages();
+        }
     }
     if kinds::only_listens(&spec.kind) {
         ros::only_listen();

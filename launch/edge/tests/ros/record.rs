@@ -8,7 +8,11 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Peer, cli, memory_kib, recorded, scratch, text, tidewire, until};
+use tidewire_bus::{Participant, RawTopic, now_ns};
+use tidewire_qos::Qos;
+use tidewire_tests::{
+    Child, Peer, cli, free_address, memory_kib, recorded, scratch, text, tidewire, until,
+};
 
 use super::{on_both_releases, request, stop, tidewire_in};
 
@@ -132,4 +136,37 @@ fn check_memory_with_camera(release: &str, dds: &str) {
     assert!(heap_kib < 500 << 10, "{heap_kib} KiB");
     stop(recorder);
     assert_eq!(recorded::count(&dir, "rt/camera"), 100);
+}
+
+/// Like a node of Humble, the writer announces neither its type nor a hash of it.
+#[test]
+fn a_launch_file_finds_the_types_of_humble_in_the_workspace_and_bridges_them() {
+    let [domain, office_domain] = [free_domain(), free_domain()];
+    let scratch = scratch();
+    let [install, file, runs, office] =
+        ["install", "robot.yaml", "runs", "office"].map(|name| scratch.path().join(name));
+    let messages = install.join("share/rover_msgs/msg");
+    std::fs::create_dir_all(&messages).unwrap();
+    std::fs::write(messages.join("Motor.msg"), "int32 rpm\n").unwrap();
+    let endpoint = format!("tcp/{}", free_address());
+    let bridge =
+        format!("{{kind: bridge, params: {{site: robot, connect: '{endpoint}', send: [/motor]}}}}");
+    std::fs::write(&file, format!("domain: {domain}\nnodes: {{bridge: {bridge}}}\n")).unwrap();
+
+    let _recorder = Child::spawn(&mut tidewire_in(office_domain, &["record", "-o", text(&office)]));
+    let listen = ["bridge", "--site", "office", "--listen", &endpoint, "--receive", "/*"];
+    let _office = Child::spawn(&mut tidewire_in(office_domain, &listen));
+    let mut up = tidewire(&["up", text(&file), "--for", "0", "-o", text(&runs)]);
+    let robot = Child::spawn(up.env("AMENT_PREFIX_PATH", &install).env("ROS_DISTRO", "humble"));
+
+    let node = Participant::builder().domain(domain).build().unwrap();
+    let topic = RawTopic::new("rt/motor", "rover_msgs::msg::dds_::Motor_", false);
+    let writer = node.raw_writer(&topic, &Qos::reliable()).unwrap();
+    until("a message has crossed", || {
+        writer.write(&[0, 1, 0, 0, 90, 0, 0, 0], now_ns(), None).unwrap();
+        recorded::count(&office, "rt/motor") > 0
+    });
+    stop(robot);
+
+    assert_eq!(recorded::columns(&office, "rt/motor", &["rpm"])[0], json!({ "rpm": 90 }));
 }

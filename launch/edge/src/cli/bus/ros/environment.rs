@@ -4,8 +4,7 @@
 //! packages on `AMENT_PREFIX_PATH` as `--types`. The variables for discovery and security take
 //! effect later, when the process joins the bus.
 
-use std::ffi::{OsStr, OsString};
-use std::path::{Path, PathBuf};
+use std::ffi::OsString;
 
 use tidewire_ros::settings::Settings;
 
@@ -55,7 +54,7 @@ fn insert_options(
     if !has_option(&args, "--types")
         && let Some(prefixes) = variable("AMENT_PREFIX_PATH")
     {
-        for package in packages(&prefixes) {
+        for package in ros::packages(&prefixes) {
             let mut option = OsString::from("--types=");
             option.push(package);
             inserted.push(option);
@@ -66,27 +65,10 @@ fn insert_options(
     Ok(args)
 }
 
-/// The folders of the packages with messages. Of two with the same name the first wins, as an
-/// overlay does.
-fn packages(prefixes: &OsStr) -> Vec<PathBuf> {
-    let mut packages: Vec<PathBuf> = Vec::new();
-    for prefix in std::env::split_paths(prefixes) {
-        let entries = std::fs::read_dir(prefix.join("share")).into_iter().flatten().flatten();
-        let mut in_prefix: Vec<PathBuf> =
-            entries.map(|entry| entry.path()).filter(|dir| has_types(dir)).collect();
-        in_prefix.retain(|dir| packages.iter().all(|known| known.file_name() != dir.file_name()));
-        in_prefix.sort();
-        packages.extend(in_prefix);
-    }
-    packages
-}
-
-fn has_types(package: &Path) -> bool {
-    ["msg", "srv", "action"].iter().any(|kind| package.join(kind).is_dir())
-}
-
 #[cfg(test)]
 mod tests {
+    use std::ffi::OsStr;
+
     use super::*;
 
     #[test]
