@@ -43,6 +43,9 @@ pub(super) struct SeriesDetector {
     arrivals: Vec<RowArrival>,
     #[serde(skip)]
     anomalies: SeriesAnomalies,
+    /// Whether a silence was reported since the last row.
+    #[serde(skip)]
+    seems_silent: bool,
 }
 
 /// The arrival clock and the mean interval when a row came, so that batching changes no result.
@@ -82,6 +85,7 @@ impl SeriesDetector {
             waiting: Vec::new(),
             arrivals: Vec::new(),
             anomalies: SeriesAnomalies::default(),
+            seems_silent: false,
         }
     }
 
@@ -138,8 +142,16 @@ impl SeriesDetector {
             self.score_pending(context, out);
         }
 
+        let pause = time.saturating_sub(self.last_time);
+        if self.seems_silent && self.watch.silence(pause) < 1.0 {
+            // The rows were only held up, as by a broken link. A fault among them must not become a
+            // part of that silence.
+            self.close_if_calm(now, out);
+        }
+        self.seems_silent = false;
+
         if self.last_time > i64::MIN {
-            self.learn_step(time.saturating_sub(self.last_time) as f64);
+            self.learn_step(pause as f64);
         }
         self.last_time = time;
         self.waiting.push((time, values.to_vec()));
@@ -266,6 +278,7 @@ impl SeriesDetector {
             return;
         }
 
+        self.seems_silent = true;
         let was_open = self.anomalies.open().is_some();
         let finding = Finding {
             kind: Kind::Silent,
