@@ -18,9 +18,9 @@ const MAX_JITTER_NS: i64 = 300_000_000_000;
 const JITTER_DECAY: i64 = 20;
 
 /// After a restart, rows that are this much older than the saved ones are another run, ns.
-const MAX_REWIND_NS: i64 = 60_000_000_000;
+pub(crate) const MAX_REWIND_NS: i64 = 60_000_000_000;
 
-/// A sample that is this far ahead of the clock has a wrong timestamp.
+/// A sample that is this far ahead of the clock has a wrong timestamp, or a wrong clock.
 pub(crate) const MAX_CLOCK_SKEW_NS: i64 = 3_600_000_000_000;
 
 /// When and how a sample reached the detector.

@@ -279,14 +279,15 @@ impl Engine {
         incidents: &mut Incidents,
         state: &dyn Fn(usize) -> InputState,
     ) {
-        incidents.advance(|topic| self.event_time_of(topic, state));
+        incidents.advance(|topic, point| self.event_time_of(topic, point, state));
     }
 
     /// The event time that all inputs of a topic have reached. One without writers holds nothing
     /// up.
-    fn event_time_of(&self, topic: &str, state: &dyn Fn(usize) -> InputState) -> i64 {
-        let lanes = self.lanes.iter().map(|lane| (lane.topic(), lane.newest()));
-        let untrained = self.untrained.iter().map(|detector| (detector.topic(), detector.newest()));
+    fn event_time_of(&self, topic: &str, point: &str, state: &dyn Fn(usize) -> InputState) -> i64 {
+        let lanes = self.lanes.iter().map(|lane| (lane.topic(), lane.newest(point)));
+        let untrained =
+            self.untrained.iter().map(|detector| (detector.topic(), detector.newest(point)));
 
         let mut reached = i64::MAX;
         for (input, (input_topic, newest)) in lanes.chain(untrained).enumerate() {

@@ -10,6 +10,7 @@ use tidewire_types::sensor::Temperature;
 use crate::common::*;
 
 const STEP: i64 = 10 * MS;
+const HOUR: i64 = 3_600_000 * MS;
 
 /// The rows in which the oven is too hot.
 const FAULT: Range<i64> = 4000..4200;
@@ -31,13 +32,14 @@ impl Oven {
         let options = DetectOptions { topics: vec!["oven".into()], ..DetectOptions::default() };
         let stats = Arc::new(DetectStats::default());
         let mut engine = Engine::new(&options, &|_, _| None, stats.clone()).unwrap();
-        engine.watch(OnlineDetector::new("oven", Temperature::descriptor(), &options).unwrap());
+        engine
+            .watch(OnlineDetector::new("oven", Temperature::descriptor(), &[], &options).unwrap());
         Self { engine, stats, noise: Noise::new(1), detections: Vec::new() }
     }
 
     fn deliver(&mut self, row: i64, stamp: i64, arrival: i64) {
         let level = if FAULT.contains(&row) { 130.0 } else { 80.0 };
-        let celsius = (level + self.noise.draw()) as f32;
+        let celsius = level + self.noise.draw();
         let value = Temperature { point: "oven".into(), celsius };
         let sample = sample(&value, "oven", stamp, row as u64 + 1);
         self.engine.push_fresh(0, &sample, arrival, &mut self.detections);
@@ -76,4 +78,27 @@ fn a_fault_in_a_backlog_is_not_taken_for_its_outage() {
 
     oven.assert_fault_is_found(0);
     assert_eq!(oven.stats.snapshot().late, 0);
+}
+
+#[test]
+fn a_source_is_watched_whatever_its_clock_says_and_after_that_is_set() {
+    for (lead_before, lead_after) in [(2, 2), (-2, -2), (2, 0), (0, 2), (1, 0)] {
+        let mut oven = Oven::new();
+        oven.run(0..1000, lead_before * HOUR);
+        oven.run(1000..6000, lead_after * HOUR);
+
+        oven.assert_fault_is_found(lead_after * HOUR);
+        assert!(oven.stats.snapshot().late < 20);
+    }
+}
+
+#[test]
+fn a_few_rows_from_the_future_cost_only_themselves() {
+    let mut oven = Oven::new();
+    oven.run(0..3900, 0);
+    oven.run(3900..3903, 24 * HOUR);
+    oven.run(3903..6000, 0);
+
+    oven.assert_fault_is_found(0);
+    assert_eq!(oven.stats.snapshot().late, 3);
 }

@@ -195,9 +195,11 @@ impl Incidents {
     }
 
     /// Ends the incidents that nothing has joined in time. `newest` gives the event time of a
-    /// topic.
-    pub(crate) fn advance(&mut self, newest: impl Fn(&str) -> i64) {
-        for (point, index) in self.select(|recent| recent.should_end(&newest)) {
+    /// topic at a collection point.
+    pub(crate) fn advance(&mut self, newest: impl Fn(&str, &str) -> i64) {
+        let ended =
+            self.select(|recent| recent.should_end(|topic| newest(topic, &recent.incident.point)));
+        for (point, index) in ended {
             self.update(&point, index, |recent, _| recent.incident.ongoing = false);
         }
     }

@@ -217,11 +217,11 @@ impl Lane {
         }
     }
 
-    /// The highest event time of a sample.
-    pub(crate) fn newest(&self) -> i64 {
+    /// The highest event time of a sample, as it counts for a collection point.
+    pub(crate) fn newest(&self, point: &str) -> i64 {
         match &self.runner {
             ModelRunner::Windows(detector) => detector.newest(),
-            ModelRunner::Relations(detector) => detector.newest(),
+            ModelRunner::Relations(detector) => detector.newest(point),
         }
     }
 

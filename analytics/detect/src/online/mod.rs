@@ -13,6 +13,7 @@ mod explain;
 mod rows;
 mod scope;
 mod series;
+mod source_clock;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use tidewire_models::Model;
 use tidewire_stream::{Extractor, fields_hash};
 use tidewire_types::event::Anomaly;
 
+use self::source_clock::{SourceClock, Timestamp};
 use crate::arrivals::{Arrivals, Continuity, Delivery, InputState, MAX_CLOCK_SKEW_NS};
 use crate::event::Detection;
 use crate::fields::LeftOutNotice;
@@ -83,6 +85,8 @@ impl TopicSetup {
 struct WatchedSeries {
     detector: SeriesDetector,
     arrivals: Arrivals,
+    #[serde(skip)]
+    clock: SourceClock,
 }
 
 impl WatchedSeries {
@@ -117,14 +121,52 @@ impl WatchedSeries {
                     point = context.point,
                     "its times are before the saved ones: it warms up again"
                 );
-                self.detector.finish(context, delivery.now, out);
-                // The new detector takes over the room that the old one has reserved, and no more.
-                let fields = &context.fields[..self.detector.width()];
-                self.detector =
-                    SeriesDetector::new(&SeriesContext { fields, ..*context }, info.source_time);
+                self.start_over(context, info.source_time, delivery.now, out);
             }
         }
         continuity
+    }
+
+    /// Prepares for a row after a step of its source's clock. Returns whether its time is believed.
+    fn follow_clock(
+        &mut self,
+        context: &SeriesContext<'_>,
+        time: i64,
+        now: i64,
+        out: &mut Vec<Detection>,
+    ) -> bool {
+        let SeriesContext { topic, point, .. } = context;
+        match self.clock.judge(time, self.detector.last_time(), now) {
+            Timestamp::Plausible => {}
+            Timestamp::Doubtful => return false,
+            Timestamp::SetForward => {
+                tracing::warn!(
+                    topic,
+                    point,
+                    "its clock is over an hour fast, and so are the times of its anomalies"
+                );
+                self.detector.lose_rows(context, out);
+            }
+            Timestamp::SetBack => {
+                tracing::warn!(topic, point, "its clock was set back: it warms up again");
+                self.arrivals = Arrivals::default();
+                self.start_over(context, time, now, out);
+            }
+        }
+        true
+    }
+
+    fn start_over(
+        &mut self,
+        context: &SeriesContext<'_>,
+        first: i64,
+        now: i64,
+        out: &mut Vec<Detection>,
+    ) {
+        self.detector.finish(context, now, out);
+        // The new detector takes over the room that the old one has reserved, and no more.
+        let fields = &context.fields[..self.detector.width()];
+        self.detector = SeriesDetector::new(&SeriesContext { fields, ..*context }, first);
     }
 }
 
@@ -216,8 +258,9 @@ impl OnlineDetector {
         &self.ty
     }
 
-    pub(crate) fn newest(&self) -> i64 {
-        self.newest
+    /// The event time that the topic has reached, or the collection point if its clock is fast.
+    pub(crate) fn newest(&self, point: &str) -> i64 {
+        self.detectors_at(point).map(SeriesDetector::last_time).fold(self.newest, i64::max)
     }
 
     /// Takes a sample. Its row may wait for a batch before it is scored.
@@ -243,11 +286,6 @@ impl OnlineDetector {
             return;
         }
         let time = sample.info.source_time;
-        if time.saturating_sub(delivery.now) > MAX_CLOCK_SKEW_NS {
-            stats.late.fetch_add(1, Relaxed);
-            return;
-        }
-
         let id = SeriesId::new(&point, row.group);
         let values = row.values.to_vec();
         self.warn_left_out();
@@ -262,6 +300,10 @@ impl OnlineDetector {
         }
 
         let context = self.setup.context(&id);
+        if !watched.follow_clock(&context, time, delivery.now, out) {
+            stats.late.fetch_add(1, Relaxed);
+            return;
+        }
         match watched.follow_arrival(&context, &sample.info, delivery, out) {
             Continuity::Duplicate => return,
             Continuity::StartsOver => self.newest = time,
@@ -272,7 +314,10 @@ impl OnlineDetector {
             return;
         }
 
-        self.newest = self.newest.max(time);
+        // A fast clock must not end the incidents of other machines.
+        if time.saturating_sub(delivery.now) <= MAX_CLOCK_SKEW_NS {
+            self.newest = self.newest.max(time);
+        }
         // Here each row is scored, and so counts as a window.
         stats.windows.fetch_add(1, Relaxed);
         watched.detector.push(&context, time, &values, delivery.now, out);
@@ -318,7 +363,12 @@ impl OnlineDetector {
         }
 
         let detector = SeriesDetector::new(&self.setup.context(id), first);
-        self.series.insert(id.clone(), WatchedSeries { detector, arrivals: Arrivals::default() });
+        let watched = WatchedSeries {
+            detector,
+            arrivals: Arrivals::default(),
+            clock: SourceClock::default(),
+        };
+        self.series.insert(id.clone(), watched);
         true
     }
 
@@ -371,7 +421,7 @@ impl OnlineDetector {
 
     /// Scores rows that have waited long enough, and looks for silent series.
     pub(crate) fn tick(&mut self, now: i64, input: InputState, out: &mut Vec<Detection>) {
-        self.for_each_series(out, |context, WatchedSeries { detector, arrivals }, out| {
+        self.for_each_series(out, |context, WatchedSeries { detector, arrivals, .. }, out| {
             detector.score_overdue(context, now, out);
             if input == InputState::Gone && arrivals.awaited_since().is_some() {
                 // The topic has just lost its last writer.

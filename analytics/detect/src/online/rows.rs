@@ -99,14 +99,14 @@ impl IncidentCollector<'_> {
             let near = details.near(anomaly).cloned();
             let fallback = Evidence::of(anomaly);
             let evidence = details.evidence(anomaly).unwrap_or(&fallback);
-            self.tracker.advance(|_| detection.noticed);
+            self.tracker.advance(|_, _| detection.noticed);
             self.tracker.add(detection, near, evidence, self.cool_down);
         }
     }
 
     /// Ends the incidents that are over at `time`, and takes the tracker's reports.
     fn advance(&mut self, time: i64) {
-        self.tracker.advance(|_| time);
+        self.tracker.advance(|_, _| time);
         for notice in self.tracker.take_notices() {
             match notice {
                 Notice::Anomaly { detection, incident, .. } => {
