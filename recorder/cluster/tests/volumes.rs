@@ -14,6 +14,7 @@ use tidewire_store::correction::{Action, Correction};
 use tidewire_store::deletion::{Deletion, Term, Text};
 use tidewire_store::replication::checksum::GroupComparison;
 use tidewire_store::replication::{ClusterServices, PlacementChange};
+use tidewire_store::tables::{Retention, Rule};
 use tidewire_store::{Kind, ReadRequest, Rollup, Store, StoreOptions, TableName, Value};
 
 use crate::{Node, able_members, until};
@@ -376,6 +377,23 @@ fn a_recorder_keeps_no_copy_that_is_ahead_of_it() {
 
     group.until("the volume has moved", |group| group.holders() == [heir]);
     group.assert_lines("oven", &LINES);
+}
+
+#[test]
+fn a_recorder_that_has_read_a_volume_from_a_peer_sees_its_rows_expire() {
+    let (mut group, _) = Group::with_volume(3, 2);
+    group.assert_lines("oven", &LINES);
+
+    let rules = vec![Rule { tables: "oven".into(), age: std::time::Duration::from_secs(1) }];
+    for index in group.running() {
+        let retention = Retention { rules: rules.clone(), ..Retention::default() };
+        group.node(index).store.set_retention(retention);
+    }
+
+    group.until("no recorder has the rows", |group| {
+        group.running().all(|index| group.counts(index, "oven") == Some(BTreeMap::new()))
+    });
+    group.assert_lines("scrap", &LINES);
 }
 
 #[test]

@@ -36,6 +36,9 @@ const CACHE_MEMORY: Share = Share::one_in(32).at_most(64 << 20);
 /// How long it is cached that no peer serves a volume.
 const UNAVAILABLE_PERIOD: Duration = Duration::from_secs(2);
 
+/// Rows expire without an entry of the log, so a list is checked again after this long.
+const LISTING_MAX_AGE: Duration = Duration::from_secs(10);
+
 /// A prime, by which each recorder and volume get another order of peers.
 const PEER_ORDER_MODULUS: u64 = 1009;
 
@@ -93,6 +96,14 @@ struct Listing {
     last_rewrite: u64,
     /// What [`RemoteCache::failed_reads`] was then.
     failed_reads: u64,
+    checked_at: Instant,
+}
+
+impl Listing {
+    fn has_same_files(&self, listed: &RemoteFiles) -> bool {
+        let known = self.files.iter().map(|file| (&file.path, &file.item));
+        known.eq(listed.iter().map(|file| (&file.path, &file.item)))
+    }
 }
 
 impl RemoteCache {
@@ -103,6 +114,10 @@ impl RemoteCache {
 
     fn suspect(&self, address: &str) {
         self.suspects.lock().insert(address.to_owned(), Instant::now());
+    }
+
+    fn is_suspect(&self, address: &str) -> bool {
+        self.suspects.lock().get(address).is_some_and(|since| since.elapsed() < SUSPECT_PERIOD)
     }
 
     /// Returns a cached page, and makes it the most recently used one.
@@ -140,10 +155,15 @@ impl Recorder {
 
         let last_rewrite = self.volumes.last_rewrite.load(Ordering::Acquire);
         let failed_reads = cache.failed_reads.load(Ordering::Acquire);
-        if let Some(listing) = &*listing
+        if let Some(listing) = &mut *listing
             && listing.last_rewrite == last_rewrite
             && listing.failed_reads == failed_reads
         {
+            if listing.checked_at.elapsed() >= LISTING_MAX_AGE
+                && self.has_responsive_replica(volume)
+            {
+                self.refresh_listing(volume, listing);
+            }
             return Ok(listing.files.clone());
         }
         // Failures are cached too, or each query would wait for the same timeouts.
@@ -153,7 +173,9 @@ impl Recorder {
 
         match self.list_from_peers(volume) {
             Ok(files) => {
-                *listing = Some(Listing { files: files.clone(), last_rewrite, failed_reads });
+                let checked_at = Instant::now();
+                *listing =
+                    Some(Listing { files: files.clone(), last_rewrite, failed_reads, checked_at });
                 Ok(files)
             }
             Err(VolumeUnavailable::Lagging) => {
@@ -166,6 +188,27 @@ impl Recorder {
                 Err(error)
             }
         }
+    }
+
+    /// Without one, a query would wait for the same timeouts once for each of its volumes.
+    fn has_responsive_replica(&self, volume: u64) -> bool {
+        let membership = self.membership();
+        let placement = self.volumes.placement.read();
+        let mut peers = membership.nodes().filter(|(id, _)| **id != self.node_id);
+        peers.any(|(id, node)| {
+            placement.keeps(volume, *id) && !self.remote_cache.is_suspect(&node.addr)
+        })
+    }
+
+    /// Unchanged files stay, and with them their cached pages. So do all if no peer answers, since
+    /// they have missed no deletion.
+    fn refresh_listing(self: &Arc<Self>, volume: u64, listing: &mut Listing) {
+        if let Ok(files) = self.list_from_peers(volume)
+            && !listing.has_same_files(&files)
+        {
+            listing.files = files;
+        }
+        listing.checked_at = Instant::now();
     }
 
     /// Asks the peers in turn for a copy that fits this recorder's own rows: it has had every
