@@ -268,6 +268,25 @@ fn a_recorder_whose_tier_is_lost_shows_that_starts_and_fetches_it_again() {
 }
 
 #[test]
+fn a_comparison_names_a_lost_copy_in_a_tier_although_that_is_cached() {
+    let dir = scratch();
+    let archive = dir.path().join("archive");
+    let nodes = start_tiered_cluster(dir.path(), &archive);
+    let server = format!("http://{}", nodes[0].http);
+    let verify = || cli(&["cluster", "verify", "--json", "--server", &server]).json();
+    assert_eq!(verify()["ok"], true);
+
+    let id = read_json(nodes[2].dir.join("cluster/node.json"))["node"].take();
+    std::fs::remove_dir_all(archive.join(format!("recorder={id}"))).unwrap();
+
+    let report = verify();
+    assert_eq!(report["ok"], false, "{report}");
+    let problem = report["groups"][0]["problems"][0].as_str().unwrap();
+    let expected = format!("{} cannot read its copy of volume", nodes[2].option("--cluster"));
+    assert!(problem.starts_with(&expected), "{report}");
+}
+
+#[test]
 fn only_replicas_keep_a_tiered_copy_and_the_last_one_survives_a_snapshot() {
     let dir = scratch();
     let archive = dir.path().join("archive");

@@ -166,6 +166,10 @@ impl RemoteVolumes for Tiers {
         replica::holds(&self.dir, volume)
     }
 
+    fn verify(&self, volume: u64) -> std::io::Result<()> {
+        crate::verify::verify_volume(self, volume).map_err(std::io::Error::other)
+    }
+
     fn is_outdated(&self, volume: u64) -> bool {
         replica::is_outdated(&self.dir, volume)
     }

@@ -60,6 +60,22 @@ pub fn verify(
     Ok(failures)
 }
 
+/// Reads the objects of one volume, and fails at the first that is not intact.
+pub(crate) fn verify_volume(tiers: &Tiers, volume: u64) -> Result<(), TierError> {
+    let Some(manifest) = Manifest::read(&tiers.dir, volume)? else { return Ok(()) };
+    let storage = tiers.storage(&manifest.place)?;
+    for object in &manifest.objects {
+        let Err(error) = object.fetch(&storage) else { continue };
+        // A deletion may have replaced the object meanwhile.
+        let current = Manifest::read(&tiers.dir, volume)?;
+        let mut listed = current.iter().flat_map(|current| &current.objects);
+        if listed.any(|listed| listed.name == object.name) {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
 /// Removes missing and damaged objects from the manifests, and returns them. It deletes none of
 /// them. `progress` receives the number of objects read. A recorder of a cluster then fetches those
 /// volumes from its peers.

@@ -150,6 +150,7 @@ async fn run_round(
         && states.last().is_some_and(|newest| scope.start <= newest.volume.until);
     result.comparison.from_ns = (scope.start > i64::MIN && !has_all_parts).then_some(scope.start);
     result.comparison.problems = round.problems;
+    result.comparison.problems.extend(parts::tier_failures(&collected_parts));
     Ok(result)
 }
 

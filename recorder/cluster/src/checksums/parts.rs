@@ -83,6 +83,18 @@ pub fn compare(
     verdicts
 }
 
+/// Describes the first copy of each replica that its tier has failed to deliver.
+pub fn tier_failures(collected: &PartsByReplica) -> impl Iterator<Item = String> {
+    collected.iter().filter_map(|(address, parts)| {
+        let (volume, why) =
+            parts.iter().find_map(|part| part.volume.zip(part.tier_failure.as_ref()))?;
+        Some(format!(
+            "{address} cannot read its copy of volume {volume}: {why}; `tidewire verify` there \
+             lists all such objects"
+        ))
+    })
+}
+
 /// Whether each outvoted copy has more rows than the majority.
 ///
 /// Copies of a volume are fetched from each other, so several may have missed the same statement
@@ -98,7 +110,8 @@ fn is_missed_deletion(difference: &Difference) -> bool {
 fn copies_of(collected: &PartsByReplica, volume: Option<u64>) -> BTreeMap<&String, &PartChecksums> {
     let mut copies = BTreeMap::new();
     for (address, parts) in collected {
-        copies.extend(parts.iter().find(|part| part.volume == volume).map(|part| (address, part)));
+        let copy = parts.iter().find(|part| part.volume == volume && part.tier_failure.is_none());
+        copies.extend(copy.map(|part| (address, part)));
     }
     copies
 }

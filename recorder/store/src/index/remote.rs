@@ -48,6 +48,16 @@ pub trait RemoteVolumes: Debug + Send + Sync {
         self.borrow(volume)
     }
 
+    /// Checks that the holder's own copy of a volume is whole, whatever is cached of it.
+    ///
+    /// # Errors
+    /// What is missing, damaged or out of reach.
+    #[doc(hidden)]
+    fn verify(&self, volume: u64) -> std::io::Result<()> {
+        let _ = volume;
+        Ok(())
+    }
+
     /// Whether the holder has a copy that may have missed a deletion. Such a copy is neither held
     /// nor read.
     fn is_outdated(&self, volume: u64) -> bool {

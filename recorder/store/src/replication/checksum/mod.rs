@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use tidewire_table::{ReadRequest, Table, TableName, TableView};
 
 use super::shards::INTERNAL_DATABASE;
+use super::volumes::RemoteVolumes;
 use crate::base::StoreError;
 use crate::catalog::cutoff;
 use crate::engine::Shared;
@@ -146,6 +147,7 @@ pub struct ReplicaSnapshot {
     /// The same time for all replicas, when the round began.
     agreed_start: i64,
     own_volumes: OwnVolumes,
+    tier: Option<Arc<dyn RemoteVolumes>>,
     /// The tables at the time of the snapshot. A name may come to mean another table while it is
     /// read.
     registered: HashMap<TableName, Arc<Table>>,
@@ -229,6 +231,7 @@ impl Shared {
             start: scope.start,
             agreed_start: agreed.start,
             own_volumes,
+            tier: self.tier.find(&self.dir),
             registered,
             file_bytes,
         })

@@ -29,6 +29,9 @@ pub struct PartChecksums {
     /// Its rows of rollups, of any time. They have no checksums, and are counted only for a user.
     #[serde(default)]
     pub rollup_rows: u64,
+    /// Why the copy in the replica's tier cannot be read. It then counts as no copy.
+    #[serde(default)]
+    pub tier_failure: Option<String>,
 }
 
 /// The volumes that a replica had throughout the taking of a snapshot.
@@ -84,7 +87,15 @@ impl ReplicaSnapshot {
             let is_exact = undivided.first().is_none_or(|first| id < first);
             parts.push(read(Some(*id), is_exact)?);
         }
-        for id in in_tier.iter().filter(|_| is_for_user) {
+        for id in in_tier.iter().filter(|_| is_for_user && !is_cancelled()) {
+            // The rows may come from a cache, which would hide the loss of their objects.
+            if let Some(tier) = &self.tier
+                && let Err(error) = tier.verify(*id)
+            {
+                let tier_failure = Some(error.to_string());
+                parts.push(PartChecksums { volume: Some(*id), tier_failure, ..Default::default() });
+                continue;
+            }
             // A later deletion replaces objects, so a failure is no sign of damage.
             match read(Some(*id), true) {
                 Ok(part) => parts.push(part),
