@@ -104,6 +104,9 @@ pub fn compare(collected: &ChecksumsByReplica, voters: usize, scope: &Scope) -> 
             None => comparison.rows += contents.values().next().map_or(0, |content| content.rows),
         }
     }
+    if collected.len() == 1 {
+        uncompared_rows += comparison.rows;
+    }
     let mut result = GroupComparison::from(comparison);
     result.uncompared_rows = uncompared_rows;
     result
@@ -186,6 +189,13 @@ mod tests {
         let third = |rows| verdicts_in([pump(0, 2), pump(0, 2), pump(0, rows)], 3, true).remove(2);
         assert_eq!(third(1), ReplicaVerdict::Outvoted("pump".into()));
         assert_eq!(third(3), ReplicaVerdict::Disputed("pump".into()));
+    }
+
+    #[test]
+    fn the_rows_of_a_single_replica_are_not_compared() {
+        let collected = ChecksumsByReplica::from([("only".to_owned(), pump(0, 4))]);
+        let scope = Scope { now: 100, start: 0, floors: Default::default(), has_size_limit: false };
+        assert_eq!(compare(&collected, 1, &scope).uncompared_rows, 4);
     }
 
     #[test]
