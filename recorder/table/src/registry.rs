@@ -160,6 +160,12 @@ impl Table {
         Ok(())
     }
 
+    /// Counts memory that the caller keeps for a series against the limit of all series.
+    #[doc(hidden)]
+    pub fn charge_series(&self, bytes: usize) {
+        self.series_memory.charge(bytes);
+    }
+
     /// The number of the series with these tags, which is created if it is missing.
     pub fn number<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)> + Clone) -> u32 {
         let known = self.series.read().find(tags.clone());

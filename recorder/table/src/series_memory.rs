@@ -35,19 +35,26 @@ pub(crate) fn fill_of(total: &SeriesTotal) -> f64 {
 /// One table's part of a total, until it is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct SeriesMemory {
+    index: AtomicUsize,
+    /// The index, and what others keep for each series.
     own: AtomicUsize,
     total: SeriesTotal,
 }
 
 impl SeriesMemory {
     pub fn part_of(total: &SeriesTotal) -> Self {
-        Self { own: AtomicUsize::new(0), total: total.clone() }
+        Self { index: AtomicUsize::new(0), own: AtomicUsize::new(0), total: total.clone() }
     }
 
     /// Notes the present size of the table's index, which never shrinks.
     pub fn grow_to(&self, bytes: usize) {
-        let before = self.own.fetch_max(bytes, Ordering::Relaxed);
-        self.total.fetch_add(bytes.saturating_sub(before), Ordering::Relaxed);
+        let before = self.index.fetch_max(bytes, Ordering::Relaxed);
+        self.charge(bytes.saturating_sub(before));
+    }
+
+    pub fn charge(&self, bytes: usize) {
+        self.own.fetch_add(bytes, Ordering::Relaxed);
+        self.total.fetch_add(bytes, Ordering::Relaxed);
     }
 
     pub fn may_grow(&self) -> bool {

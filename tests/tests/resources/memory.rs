@@ -281,6 +281,21 @@ fn a_script_cannot_make_series_beyond_the_limit() {
 }
 
 #[test]
+fn the_memos_of_a_script_count_as_memory_of_their_series() {
+    let sandbox = Sandbox::new();
+    sandbox.write("rules.yaml", "rules: [{script: 'memo.price = price;'}]");
+    let server = small_server(&sandbox, "-d plant --rules rules.yaml");
+    let line = |id: usize| format!("orders,id={id} price=1\n");
+
+    // The tags take 0.5 MB, and the memos ten times that.
+    server.call("POST /write", &[], String::from_iter((0..10_000).map(line)));
+
+    let (status, body) = server.call("POST /write", &[], line(10_000));
+    assert!(status == 400 && body.contains("a field instead of a tag"), "{status} {body}");
+    server.write_lines(line(7));
+}
+
+#[test]
 fn two_groups_take_more_series_than_one_and_then_refuse_further_ones() {
     let sandbox = Sandbox::new();
     let [west, east] = [free_address(), free_address()];

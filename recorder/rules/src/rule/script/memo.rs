@@ -3,6 +3,7 @@
 //! The caller moves the memo into the script's scope before each run, and gets it back here.
 
 use rhai::{Dynamic, Map, Scope};
+use tidewire_table::Table;
 
 use super::MEMO;
 use super::program::{Program, ScriptStop};
@@ -12,6 +13,30 @@ const MAX_MEMO_VALUES: usize = 256;
 
 /// A string counts as one more value for each this many bytes.
 const STRING_BYTES_PER_VALUE: usize = 16;
+
+/// A map with any entry has a whole node of its tree.
+const MAP_BYTES: usize = 512;
+const VALUE_BYTES: usize = 32;
+
+/// The memo of one series of a table.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SeriesMemo {
+    pub values: Map,
+    /// The most that it has taken so far.
+    charged_bytes: usize,
+}
+
+impl SeriesMemo {
+    /// Keeps the values, and charges their table for them: they take far more than the series' tags.
+    pub fn save(&mut self, values: Map, table: &Table) {
+        let bytes = MAP_BYTES + VALUE_BYTES * values.values().map(count_values).sum::<usize>();
+        if !values.is_empty() && bytes > self.charged_bytes {
+            table.charge_series(bytes - self.charged_bytes);
+            self.charged_bytes = bytes;
+        }
+        self.values = values;
+    }
+}
 
 /// Runs a script, and passes its memo to `save` however the run has ended. An invalid memo is
 /// discarded, and is the error of a run that has no other.

@@ -10,7 +10,7 @@ use rhai::{Dynamic, Map, Scope};
 use tidewire_table::{Series, Value};
 
 use super::changes::{AssignmentError, RowChanges, is_same_scalar};
-use super::memo::run_with_memo;
+use super::memo::{SeriesMemo, run_with_memo};
 use super::program::{Program, ScriptStop};
 use super::{CircuitBreaker, FIELDS, MEMO, TABLE, TAGS, TIME};
 use crate::rows::{RuleRows, ValueLookup};
@@ -21,7 +21,7 @@ use crate::series::present_tags;
 pub(super) struct RowScript {
     program: Arc<Program>,
     /// The map that the script keeps between the rows of each series, by series ID.
-    memos: Vec<Map>,
+    memos: Vec<SeriesMemo>,
     breaker: CircuitBreaker,
 }
 
@@ -75,7 +75,7 @@ impl RowStep for RowScript {
 
             run.load_row(rows, row, &all_series, memos);
             let mut outcome = run_with_memo(program, &mut run.scope, |memo| {
-                *memo_of(memos, rows.series[row]) = memo;
+                memo_of(memos, rows.series[row]).save(memo, &rows.table);
             });
             breaker.record(&outcome, &rows.destination.name);
 
@@ -128,7 +128,13 @@ impl<'p> BatchRun<'p> {
     }
 
     /// Fills the variables from a row. A missing value is Rhai's `()`.
-    fn load_row(&mut self, rows: &RuleRows, row: usize, all_series: &Series, memos: &mut Vec<Map>) {
+    fn load_row(
+        &mut self,
+        rows: &RuleRows,
+        row: usize,
+        all_series: &Series,
+        memos: &mut Vec<SeriesMemo>,
+    ) {
         let series = rows.series[row];
         for variable in &mut self.variables {
             let Some(value) = self.scope.get_mut(variable.name) else { continue };
@@ -142,7 +148,7 @@ impl<'p> BatchRun<'p> {
                 }
                 Binding::Memo => {
                     // The memo is no part of the row, so it needs no copy to compare with.
-                    *value = std::mem::take(memo_of(memos, series)).into();
+                    *value = std::mem::take(&mut memo_of(memos, series).values).into();
                     continue;
                 }
             };
@@ -222,10 +228,10 @@ impl Variable<'_> {
     }
 }
 
-fn memo_of(memos: &mut Vec<Map>, series: u32) -> &mut Map {
+fn memo_of(memos: &mut Vec<SeriesMemo>, series: u32) -> &mut SeriesMemo {
     let index = series as usize;
     if memos.len() <= index {
-        memos.resize(index + 1, Map::new());
+        memos.resize(index + 1, SeriesMemo::default());
     }
     &mut memos[index]
 }
