@@ -28,6 +28,7 @@ mod cells;
 mod decimal;
 mod error;
 mod events;
+mod former_series;
 mod logical;
 mod name;
 pub mod part;

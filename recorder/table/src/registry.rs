@@ -17,6 +17,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
 
+use crate::former_series::FormerSeries;
 use crate::name::TableName;
 use crate::schema::{Column, Schema};
 use crate::series::Series;
@@ -47,6 +48,7 @@ pub struct Table {
     /// The current series. Readers may keep the `Arc` as a snapshot: a writer then changes a copy.
     pub series: RwLock<Arc<Series>>,
     series_memory: SeriesMemory,
+    former_series: Arc<FormerSeries>,
 }
 
 impl Table {
@@ -61,6 +63,7 @@ impl Table {
             copied_columns: AtomicUsize::new(0),
             series: RwLock::default(),
             series_memory: SeriesMemory::default(),
+            former_series: Arc::default(),
         }
     }
 
@@ -154,10 +157,15 @@ impl Table {
         if !self.takes(tags.clone().map(|(name, _)| name)) {
             return Err(SeriesRefusal::TooManyTags);
         }
-        if !self.series_memory.may_grow() && self.series.read().find(tags).is_none() {
+        if !self.series_memory.may_grow() && !self.has_had(tags) {
             return Err(SeriesRefusal::TooManySeries);
         }
         Ok(())
+    }
+
+    fn has_had<'a>(&self, tags: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> bool {
+        let is_present = self.series.read().find(tags.clone()).is_some();
+        is_present || self.former_series.contains(&self.name, tags)
     }
 
     /// Counts memory that the caller keeps for a series against the limit of all series.
@@ -209,6 +217,7 @@ pub struct Registry {
     series_total: SeriesTotal,
     /// Watched tables count apart, so that they still take the series that full stored tables have.
     watched_total: SeriesTotal,
+    former_series: Arc<FormerSeries>,
     /// The registry whose columns this one follows, if this is a [staging registry](Self::staging).
     stored: Option<RwLock<Arc<Registry>>>,
 }
@@ -287,18 +296,32 @@ impl Registry {
 
     /// The number of series in all tables.
     pub fn series_count(&self) -> usize {
-        let list = self.list.read();
-        let tables = list.indices.values().map(|index| &list.tables[*index as usize]);
-        let tables: Vec<Arc<Table>> = tables.chain(list.watched.values()).cloned().collect();
-        // No lock of a table is taken under that of the registry.
-        drop(list);
-        tables.iter().map(|table| table.series.read().len()).sum()
+        self.live_tables().iter().map(|table| table.series.read().len()).sum()
     }
 
-    /// How much of their memory the series take. From 1 on, writers are refused new ones.
+    /// This is a copy, since no lock of a table is taken under that of the registry.
+    fn live_tables(&self) -> Vec<Arc<Table>> {
+        let list = self.list.read();
+        let tables = list.indices.values().map(|index| &list.tables[*index as usize]);
+        tables.chain(list.watched.values()).cloned().collect()
+    }
+
+    /// Empties a staging registry. Its series are still admitted when new ones no longer are.
+    #[doc(hidden)]
+    pub fn release_series(&self) {
+        let tables = self.live_tables();
+        self.forget(|_| true);
+        for table in tables {
+            let series = table.series.read().clone();
+            self.former_series.add_all(&table.name, &series);
+        }
+    }
+
+    /// How much of their memory the series take. From 1 on, writers are refused new ones. Watched
+    /// tables do not count: to empty them for their memory would cost scripts their state.
     #[doc(hidden)]
     pub fn series_fill(&self) -> f64 {
-        fill_of(&self.series_total).max(fill_of(&self.watched_total))
+        fill_of(&self.series_total)
     }
 
     pub fn find(&self, name: &TableName) -> Option<Arc<Table>> {
@@ -336,11 +359,18 @@ impl Registry {
 
         let index = list.tables.len() as u32;
         let first_id = if self.stored.is_some() { FIRST_STAGING_ID } else { 0 };
-        let series_memory = SeriesMemory::part_of(&self.series_total);
-        let table = Arc::new(Table { series_memory, ..Table::new(first_id + index, name) });
+        let table = Arc::new(self.new_table(first_id + index, name, &self.series_total));
         list.tables.push(table.clone());
         list.indices.insert(name.clone(), index);
         table
+    }
+
+    fn new_table(&self, id: u32, name: &TableName, total: &SeriesTotal) -> Table {
+        Table {
+            series_memory: SeriesMemory::part_of(total),
+            former_series: self.former_series.clone(),
+            ..Table::new(id, name)
+        }
     }
 
     /// Sets the rows of some tables aside for a write hook, in all later batches: see
@@ -366,8 +396,7 @@ impl Registry {
         let table = watched.entry(name.clone()).or_insert_with(|| {
             *watched_id_offset += 1;
             let id = u32::MAX - *watched_id_offset;
-            let series_memory = SeriesMemory::part_of(&self.watched_total);
-            Arc::new(Table { watched: true, series_memory, ..Table::new(id, name) })
+            Arc::new(Table { watched: true, ..self.new_table(id, name, &self.watched_total) })
         });
         Some(table.clone())
     }

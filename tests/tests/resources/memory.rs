@@ -314,6 +314,7 @@ fn two_groups_take_more_series_than_one_and_then_refuse_further_ones() {
     let (batch, body) = refusal.expect("30 MB of series do not fit");
     assert!(batch > 5 && body.contains("a field instead of a tag"), "{batch} {body}");
     server.write_lines(orders(batch - 1));
+    server.write_lines(orders(0));
 }
 
 #[test]

@@ -66,7 +66,7 @@ impl Store {
         // ones are then kept, and their own limit stops further ones.
         let has_room_to_store = self.shared.registry().series_fill() < 1.0;
         if is_large && has_room_to_store {
-            self.staging.forget(|_| true);
+            self.staging.release_series();
         }
         self.staging.clone()
     }
