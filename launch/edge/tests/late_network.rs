@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tidewire_bus::testing::free_domain;
-use tidewire_bus::{Backend, Participant, Transports, Writer};
-use tidewire_qos::{Durability, Qos};
+use tidewire_bus::{Backend, Participant, RawTopic, Transports, Writer, now_ns};
+use tidewire_qos::{Durability, History, Qos};
 use tidewire_tests::{Child, CommandOutput, Namespace, StopOnDrop, TIMEOUT, recorded, until};
 use tidewire_types::event::Anomaly;
 
@@ -146,6 +146,29 @@ fn a_recorder_counts_what_it_misses_while_its_address_changes() {
     let missing = scores[scores.len() - 1] - scores[0] + 1 - scores.len();
     assert!(missing >= 20, "{scores:?}");
     assert_eq!(summary["topics"]["far"]["lost"], missing, "{summary}");
+}
+
+#[test]
+fn what_a_latched_topic_replaces_while_the_link_is_down_counts_as_lost() {
+    let Some(lidar) = Namespace::new() else { return };
+    let robot = lidar.neighbour("10.9.1");
+    let domain = free_domain();
+    let topic = RawTopic::new("mode", "Mode", false);
+    let keep_all = Qos { durability: Durability::TransientLocal, ..Qos::reliable() };
+    let keep_last = Qos { history: History::KeepLast(1), ..keep_all.clone() };
+    let writer = join(&lidar, domain, DDS_ALONE).raw_writer(&topic, &keep_last).unwrap();
+    let reader = join(&robot, domain, DDS_ALONE).raw_reader(&topic, &keep_all).unwrap();
+    let write = |mode: u8| writer.write(&[0, 1, 0, 0, mode, 0, 0, 0], now_ns(), None).unwrap();
+    let next = || reader.recv_timeout(TIMEOUT).unwrap().expect("a sample").payload[4];
+    write(1);
+    assert_eq!(next(), 1);
+
+    robot.ip("link set eth0 down");
+    until("the leases have ended", || writer.matched_readers() + reader.matched_writers() == 0);
+    (2..=5).for_each(write);
+    robot.ip("link set eth0 up");
+
+    assert_eq!((next(), reader.lost()), (5, 3));
 }
 
 /// Counts on from `written`, until one of the new samples is in the recording.

@@ -89,7 +89,7 @@ pub(crate) struct IncomingSamples {
     /// Whether filtered-out changes are queued, so that the cache learns of their writers.
     records_filtered: AtomicBool,
     /// Whether skipped sequence numbers count as lost. A backend that sends late joiners only the
-    /// last samples of each instance skips some on purpose.
+    /// last samples of each instance skips some on purpose, unless there is only one instance.
     gaps_are_loss: bool,
     pub(super) listener: DataListener,
     /// The history request of a TRANSIENT or PERSISTENT reader.
@@ -161,6 +161,7 @@ impl IncomingSamples {
             ),
             records_filtered: AtomicBool::new(kind == ReaderKind::Cached),
             gaps_are_loss: qos.durability == Durability::Volatile
+                || !keyed
                 || participant.dds.as_ref().is_none_or(|dds| !dds.trims_history()),
             listener: DataListener::default(),
             history_client: (qos.durability > Durability::TransientLocal)
