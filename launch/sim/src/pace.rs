@@ -82,6 +82,10 @@ impl Pacer {
         let mut next_tick = 0;
         let mut batch_end = 0;
         std::iter::from_fn(move || {
+            // A batch takes minutes if each of its writes waits for a reader that is out of reach.
+            if stop.load(Ordering::Relaxed) {
+                return None;
+            }
             if next_tick == batch_end {
                 match self.wait(stop) {
                     0 => return None,
@@ -118,6 +122,17 @@ mod tests {
         ticks += pacer.wait(&stop);
         assert!(ticks >= 30, "{ticks}");
         assert_eq!(pacer.skipped(), 0);
+    }
+
+    #[test]
+    fn a_stop_ends_a_batch_of_missed_ticks() {
+        let stop = AtomicBool::new(false);
+        let mut ticks = Pacer::new(1000.0).ticks(&stop);
+        std::thread::sleep(Duration::from_millis(30));
+        assert_eq!(ticks.next(), Some(0));
+
+        stop.store(true, Ordering::Relaxed);
+        assert_eq!(ticks.next(), None);
     }
 
     #[test]
