@@ -311,6 +311,37 @@ fn the_last_copy_survives_a_snapshot_although_it_is_placed_elsewhere() {
 }
 
 #[test]
+fn the_last_copy_also_gets_the_corrections_that_come_while_it_catches_up() {
+    let (mut group, holders) = Group::with_volume(3, 1);
+    let [absent, present] = [holders[0], (holders[0] + 1) % 3];
+    group.rename(present, "oven", "oven0");
+    until("all are known to correct", || able_members(&group.dir(present)) == 3);
+    group.stop_node(absent);
+    group.write(present, "filler", VOLUME_END);
+    let name = |number: u32| format!("oven{number}");
+    let mut number = 0;
+    while number < 50 {
+        group.rename(present, &name(number), &name(number + 1));
+        number += 1;
+    }
+    group.purge_logs(present);
+
+    group.start_node(absent);
+    group.until("it has set its copy aside", |group| group.holders().is_empty());
+    // The pauses grow, so that even a slow machine finds one that is long enough.
+    let mut pause = RECONCILE_INTERVAL / 100;
+    until("the copy is back", || {
+        group.rename(present, &name(number), &name(number + 1));
+        number += 1;
+        std::thread::sleep(pause);
+        pause += pause / 20;
+        !group.holders().is_empty()
+    });
+
+    group.assert_lines(&name(number), &LINES);
+}
+
+#[test]
 fn a_last_copy_that_cannot_catch_up_is_reported_until_it_is_given_up() {
     let (mut group, absent, heir) = Group::with_last_copy_behind();
     group.start_node(absent);

@@ -72,8 +72,8 @@ struct PageId {
 pub enum VolumeUnavailable {
     /// All peers have responded that they do not have it.
     #[error(
-        "no other recorder has volume {volume}. Start the recorder that had it; if it is lost: \
-         tidewire cluster give-up {volume}"
+        "no other recorder has volume {volume}. Start the recorder that had it, and let it catch up; \
+         if it is lost: tidewire cluster give-up {volume}"
     )]
     NoPeerHasIt { volume: u64 },
     /// Each failure names a peer that may have it.

@@ -18,6 +18,9 @@ use super::history::{LoggedRewrite, RewriteHistory, Unrepeatable};
 use crate::recorder::Recorder;
 use crate::snapshot::{ScratchFolder, SetAside};
 
+/// Each pass repeats only the rewrites that came during the one before, so they soon become short.
+const MAX_PASSES: usize = 20;
+
 #[derive(Debug, thiserror::Error)]
 pub enum OwnCopyError {
     #[error("this recorder has not caught up with a leader")]
@@ -80,31 +83,42 @@ impl<'a> OwnCopy<'a> {
     }
 
     /// Applies the missed rewrites, and makes the result the store's local copy. It does nothing if
-    /// another rewrite comes meanwhile.
+    /// further rewrites keep coming meanwhile.
     pub fn restore(&self, store: &Store) -> Result<(), OwnCopyError> {
         let began = Instant::now();
         let id = self.volume.id;
         self.catch_up()?;
-        let change_count = store.change_count();
-        let missed = self.missed(&self.recorder.volumes.history.lock())?;
+        let mut change_count = store.change_count();
+        let mut missed = self.missed(&self.recorder.volumes.history.lock())?;
 
         let folder = ScratchFolder::new(&self.recorder.dir);
         let scratch = self.open_scratch(folder.path())?;
-        for rewrite in &missed {
-            rewrite.apply(&scratch)?;
-        }
-        let incomplete = OwnCopyError::Incomplete { dir: self.set_aside.dir.clone(), volume: id };
-        let files = as_remote_files(scratch.serve_volume(id)?.ok_or(incomplete)?, folder.path());
+        let mut repeated = 0;
+        for _ in 0..MAX_PASSES {
+            for rewrite in missed.iter().skip(repeated) {
+                rewrite.apply(&scratch)?;
+            }
+            repeated = missed.len();
+            let incomplete =
+                OwnCopyError::Incomplete { dir: self.set_aside.dir.clone(), volume: id };
+            let files =
+                as_remote_files(scratch.serve_volume(id)?.ok_or(incomplete)?, folder.path());
 
-        // The last of them may have yet to begin in the store, which would apply it once more.
-        self.catch_up()?;
-        if store.restore_volume(id, &files, change_count)? {
-            let bytes = files.iter().map(|file| file.item.bytes).sum();
-            let subject = format_args!(
-                "volume {id} is this recorder's own copy, with {} deletions and corrections repeated",
-                missed.len()
-            );
-            store.activity().report(Work::Snapshot, began, bytes, subject);
+            // The last of them may have yet to begin in the store, which would apply it once more.
+            self.catch_up()?;
+            if store.restore_volume(id, &files, change_count)? {
+                let bytes = files.iter().map(|file| file.item.bytes).sum();
+                let subject = format_args!(
+                    "volume {id} is this recorder's own copy, with {repeated} deletions and \
+                     corrections repeated"
+                );
+                store.activity().report(Work::Snapshot, began, bytes, subject);
+                break;
+            }
+
+            // The history keeps what this copy has missed, so the list has only grown at its end.
+            change_count = store.change_count();
+            missed = self.missed(&self.recorder.volumes.history.lock())?;
         }
         Ok(())
     }
