@@ -70,9 +70,13 @@ fn fix_rollups(store: &Store, until: i64) {
 
 /// Deletes the rows of `pump` up to and including the time `last`.
 fn delete_rows_through(store: &Store, last: i64) {
+    delete_rows(store, i64::MIN..=last);
+}
+
+fn delete_rows(store: &Store, times: std::ops::RangeInclusive<i64>) {
     let pump = TableName::new("pump");
     let series = store.tables().view(&pump, &ALL_TIMES).unwrap().unwrap().series_in(&ALL_TIMES);
-    store.delete(&pump, &series, &(i64::MIN..=last)).unwrap();
+    store.delete(&pump, &series, &times).unwrap();
 }
 
 fn query(engine: &Engine, sql: &str) -> Rows {
@@ -217,6 +221,26 @@ fn results_equal_those_of_the_raw_rows() {
             _ => assert!(is_same(found, expected), "{index}: {found:?}\n{expected:?}"),
         }
     }
+}
+
+/// Each emptied window is a job of its own, and its removal outdates the attempt of the others.
+#[test]
+fn one_run_catches_up_with_many_separate_deletions() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
+    let begin = write_minutes(&store, 60);
+    let mut builder = Builder::new(store.clone(), vec![rollup_spec(60)]);
+    builder.run_once().unwrap();
+
+    let starts = |first: i64| (first..60).step_by(2).map(move |minute| begin + minute * MINUTE);
+    for start in starts(0) {
+        delete_rows(&store, start..=start + MINUTE - 1);
+    }
+    builder.run_once().unwrap();
+
+    let rollup = Rollup::new("pump", MINUTE).table(&TableName::new("pump"));
+    let windows = store.tables().windows(&rollup, MINUTE, begin..begin + 60 * MINUTE).unwrap();
+    assert_eq!(windows, starts(1).collect());
 }
 
 /// The first statement has windows and the second one has none, as in the two lists below.
