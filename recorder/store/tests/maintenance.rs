@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tidewire_skip::ChildProgram;
+use tidewire_skip::{ChildProgram, until_within};
 use tidewire_store::repair::{RepairOptions, repair};
 use tidewire_store::tables::compact;
-use tidewire_store::{Store, StoreError, StoreReader, verify};
+use tidewire_store::{Store, StoreError, StoreReader, TopicMeta, verify};
 
 use crate::common::folder::{Readable, copy, files, readable};
 use crate::common::{
@@ -70,6 +70,36 @@ fn a_compacted_recording_has_the_same_in_fewer_bytes() {
 
     let _writer = Store::open(dir.path(), fast()).unwrap();
     assert!(matches!(compact(dir.path(), |_| {}), Err(StoreError::Locked { .. })));
+}
+
+#[test]
+fn a_store_that_spares_its_device_merges_only_its_small_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), lazy()).unwrap();
+    store.sync_every(Duration::from_secs(1));
+    let topic = store.register_topic(&TopicMeta::raw("scan", "Scan")).unwrap();
+    let mut random = StdRng::seed_from_u64(3);
+
+    // Each file spans eight minutes. The first four have 5 MiB that cannot be compressed.
+    let mut number = 0;
+    for sample_bytes in [[1 << 20; 4], [100; 4]].concat() {
+        for _ in 0..5 {
+            let mut payload = vec![0u8; sample_bytes];
+            random.fill(&mut payload[..]);
+            let time = number as i64 * HOUR / 30;
+            store.append(topic, &sample("p", time, number, &payload)).unwrap();
+            number += 1;
+        }
+        store.seal().unwrap();
+    }
+    until_within(Duration::from_secs(60), "a merge", || store.data_file_count() <= 5);
+    store.close().unwrap();
+
+    let files = files(&dir.path().join("parts"));
+    let mut mebibytes: Vec<u64> =
+        files.iter().map(|file| file.metadata().unwrap().len() >> 20).collect();
+    mebibytes.sort();
+    assert_eq!(mebibytes, [0, 5, 5, 5, 5]);
 }
 
 /// The child process compacts a recording, unless it is killed first.
