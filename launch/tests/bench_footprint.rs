@@ -1,20 +1,17 @@
 //! `tidewire bench footprint`, with the shortest runs. The tests assert nothing about the figures'
 //! size.
 
-use std::path::Path;
-
 use serde_json::Value;
+use tidewire_tests::Peer;
 use tidewire_tests::process::{command, exits_with, text};
 
 #[test]
 fn each_row_is_reported() {
-    if !Path::new("/usr/sbin/mosquitto").exists() {
-        tidewire_skip::skip_without_package("mosquitto");
-        return;
-    }
+    let Some(broker) = Peer::program("mosquitto") else { return };
+    let path = format!("{}:{}", broker.parent().unwrap().display(), std::env::var("PATH").unwrap());
     let dir = tempfile::tempdir().unwrap();
     let mut bench = command(&["bench", "footprint", "--json", "--seconds", "2", "--dir"]);
-    let output = bench.arg(dir.path()).output().unwrap();
+    let output = bench.arg(dir.path()).env("PATH", path).output().unwrap();
     let notes = exits_with(0, &output);
     assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0, "it leaves no files");
 
