@@ -21,7 +21,7 @@ use crate::former_series::FormerSeries;
 use crate::name::TableName;
 use crate::schema::{Column, Schema};
 use crate::series::Series;
-use crate::series_memory::{SeriesMemory, SeriesRefusal, SeriesTotal, fill_of};
+use crate::series_memory::{SeriesMemory, SeriesRefusal, SeriesTotal};
 use crate::watch::TableFilter;
 
 /// The most distinct tags of a table. Each costs memory in every series.
@@ -214,9 +214,9 @@ pub struct Registry {
     /// Selects the tables whose rows go to the write hook.
     watch: Arc<OnceLock<TableFilter>>,
     scratch_count: AtomicU32,
-    series_total: SeriesTotal,
+    series_total: Arc<SeriesTotal>,
     /// Watched tables count apart, so that they still take the series that full stored tables have.
-    watched_total: SeriesTotal,
+    watched_total: Arc<SeriesTotal>,
     former_series: Arc<FormerSeries>,
     /// The registry whose columns this one follows, if this is a [staging registry](Self::staging).
     stored: Option<RwLock<Arc<Registry>>>,
@@ -321,7 +321,7 @@ impl Registry {
     /// tables do not count: to empty them for their memory would cost scripts their state.
     #[doc(hidden)]
     pub fn series_fill(&self) -> f64 {
-        fill_of(&self.series_total)
+        self.series_total.fill()
     }
 
     pub fn find(&self, name: &TableName) -> Option<Arc<Table>> {
@@ -365,7 +365,7 @@ impl Registry {
         table
     }
 
-    fn new_table(&self, id: u32, name: &TableName, total: &SeriesTotal) -> Table {
+    fn new_table(&self, id: u32, name: &TableName, total: &Arc<SeriesTotal>) -> Table {
         Table {
             series_memory: SeriesMemory::part_of(total),
             former_series: self.former_series.clone(),

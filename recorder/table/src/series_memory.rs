@@ -11,6 +11,12 @@ const LIMIT: Share = Share::one_in(16);
 /// A table with a smaller index takes new series even if others have used up the limit.
 const SMALL_TABLE_BYTES: usize = 32 << 10;
 
+/// The limit for the first [`SMALL_TABLE_BYTES`] of all tables, or many small ones would have none.
+const SMALL_TABLES_LIMIT: Share = Share::one_in(32);
+
+/// What a table takes beside its index: its name, its schema and its entry in the catalog.
+const TABLE_BYTES: usize = 512;
+
 /// Why a table [does not admit](crate::Table::admit) a writer's series.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,11 +31,18 @@ pub enum SeriesRefusal {
 }
 
 /// The bytes of the series of several tables.
-pub(crate) type SeriesTotal = Arc<AtomicUsize>;
+#[derive(Debug, Default)]
+pub(crate) struct SeriesTotal {
+    all: AtomicUsize,
+    /// Of each table, this counts at most [`SMALL_TABLE_BYTES`].
+    small: AtomicUsize,
+}
 
-/// A total as a fraction of the limit.
-pub(crate) fn fill_of(total: &SeriesTotal) -> f64 {
-    total.load(Ordering::Relaxed) as f64 / LIMIT.bytes() as f64
+impl SeriesTotal {
+    /// The total as a fraction of the limit.
+    pub fn fill(&self) -> f64 {
+        self.all.load(Ordering::Relaxed) as f64 / LIMIT.bytes() as f64
+    }
 }
 
 /// One table's part of a total, until it is dropped.
@@ -38,34 +51,43 @@ pub(crate) struct SeriesMemory {
     index: AtomicUsize,
     /// The index, and what others keep for each series.
     own: AtomicUsize,
-    total: SeriesTotal,
+    total: Arc<SeriesTotal>,
 }
 
 impl SeriesMemory {
-    pub fn part_of(total: &SeriesTotal) -> Self {
+    pub fn part_of(total: &Arc<SeriesTotal>) -> Self {
         Self { index: AtomicUsize::new(0), own: AtomicUsize::new(0), total: total.clone() }
     }
 
     /// Notes the present size of the table's index, which never shrinks.
-    pub fn grow_to(&self, bytes: usize) {
+    pub fn grow_to(&self, index_bytes: usize) {
+        let bytes = TABLE_BYTES + index_bytes;
         let before = self.index.fetch_max(bytes, Ordering::Relaxed);
         self.charge(bytes.saturating_sub(before));
     }
 
     pub fn charge(&self, bytes: usize) {
-        self.own.fetch_add(bytes, Ordering::Relaxed);
-        self.total.fetch_add(bytes, Ordering::Relaxed);
+        let before = self.own.fetch_add(bytes, Ordering::Relaxed);
+        let small_bytes = bytes.min(SMALL_TABLE_BYTES.saturating_sub(before));
+        self.total.all.fetch_add(bytes, Ordering::Relaxed);
+        self.total.small.fetch_add(small_bytes, Ordering::Relaxed);
     }
 
     pub fn may_grow(&self) -> bool {
-        self.total.load(Ordering::Relaxed) < LIMIT.bytes()
-            || self.own.load(Ordering::Relaxed) < SMALL_TABLE_BYTES
+        self.total.all.load(Ordering::Relaxed) < LIMIT.bytes() || self.is_exempt()
+    }
+
+    fn is_exempt(&self) -> bool {
+        self.own.load(Ordering::Relaxed) < SMALL_TABLE_BYTES
+            && self.total.small.load(Ordering::Relaxed) < SMALL_TABLES_LIMIT.bytes()
     }
 }
 
 impl Drop for SeriesMemory {
     fn drop(&mut self) {
-        self.total.fetch_sub(*self.own.get_mut(), Ordering::Relaxed);
+        let own = *self.own.get_mut();
+        self.total.all.fetch_sub(own, Ordering::Relaxed);
+        self.total.small.fetch_sub(own.min(SMALL_TABLE_BYTES), Ordering::Relaxed);
     }
 }
 
@@ -75,7 +97,7 @@ mod tests {
 
     #[test]
     fn large_tables_share_the_limit_and_a_small_one_is_exempt() {
-        let total = SeriesTotal::default();
+        let total = Arc::default();
         let [first, second, small] = [(); 3].map(|()| SeriesMemory::part_of(&total));
         first.grow_to(LIMIT.bytes() / 2);
         assert!(first.may_grow());

@@ -251,6 +251,23 @@ fn orders(batch: usize) -> String {
 }
 
 #[test]
+fn many_small_tables_share_the_limit_of_series() {
+    let sandbox = Sandbox::new();
+    let server = small_server(&sandbox, "-d plant");
+    let line = |id: usize| format!("orders{},id={id:01000} price=1 {id}\n", id / 20);
+
+    let refusal = (0..6).find_map(|batch| {
+        let lines = String::from_iter((batch * 1000..(batch + 1) * 1000).map(line));
+        let (status, body) = server.call("POST /write", &[], lines);
+        (status != 204).then_some(body)
+    });
+
+    let body = refusal.expect("6 MB of series do not fit");
+    assert!(body.contains("no more series fit"), "{body}");
+    server.write_lines(line(7));
+}
+
+#[test]
 fn an_import_ends_at_the_limit_of_series() {
     let sandbox = Sandbox::new();
     let rows: String =
