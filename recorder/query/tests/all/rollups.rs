@@ -70,13 +70,9 @@ fn fix_rollups(store: &Store, until: i64) {
 
 /// Deletes the rows of `pump` up to and including the time `last`.
 fn delete_rows_through(store: &Store, last: i64) {
-    delete_rows(store, i64::MIN..=last);
-}
-
-fn delete_rows(store: &Store, times: std::ops::RangeInclusive<i64>) {
     let pump = TableName::new("pump");
     let series = store.tables().view(&pump, &ALL_TIMES).unwrap().unwrap().series_in(&ALL_TIMES);
-    store.delete(&pump, &series, &times).unwrap();
+    store.delete(&pump, &series, &(i64::MIN..=last)).unwrap();
 }
 
 fn query(engine: &Engine, sql: &str) -> Rows {
@@ -223,24 +219,37 @@ fn results_equal_those_of_the_raw_rows() {
     }
 }
 
-/// Each emptied window is a job of its own, and its removal outdates the attempt of the others.
+/// Each table is a job of its own, and the removal of its window outdates the attempt of the others.
 #[test]
-fn one_run_catches_up_with_many_separate_deletions() {
+fn one_run_catches_up_with_deletions_in_many_tables() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
-    let begin = write_minutes(&store, 60);
+    let tables = Vec::from_iter((0..30).map(|number| TableName::new(format!("pump{number}"))));
+    let [deleted, kept] = [0, 10 * MINUTE].map(|offset| hours_ago() + offset);
+    let mut batch = store.batch();
+    for table in &tables {
+        let rows = batch.rows(table);
+        let celsius = rows.column("celsius", Kind::Float);
+        let series = rows.series([("site", "oslo")]);
+        for time in [deleted, kept] {
+            rows.set(celsius, Value::Float(20.0));
+            rows.end(series, time);
+        }
+    }
+    store.wait(store.write(batch).unwrap()).unwrap();
     let mut builder = Builder::new(store.clone(), vec![rollup_spec(60)]);
-    builder.run_once().unwrap();
+    assert_eq!(builder.run_once().unwrap(), 2 * 30);
 
-    let starts = |first: i64| (first..60).step_by(2).map(move |minute| begin + minute * MINUTE);
-    for start in starts(0) {
-        delete_rows(&store, start..=start + MINUTE - 1);
+    for table in &tables {
+        store.delete(table, &[0], &(deleted..=deleted)).unwrap();
     }
     builder.run_once().unwrap();
 
-    let rollup = Rollup::new("pump", MINUTE).table(&TableName::new("pump"));
-    let windows = store.tables().windows(&rollup, MINUTE, begin..begin + 60 * MINUTE).unwrap();
-    assert_eq!(windows, starts(1).collect());
+    for table in &tables {
+        let rollup = Rollup::new("pu*", MINUTE).table(table);
+        let windows = store.tables().windows(&rollup, MINUTE, deleted..kept + MINUTE).unwrap();
+        assert_eq!(windows, [kept].into(), "{table:?}");
+    }
 }
 
 /// The first statement has windows and the second one has none, as in the two lists below.
