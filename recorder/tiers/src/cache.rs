@@ -76,9 +76,10 @@ impl FileCache {
         fs::create_dir_all(&self.folder)?;
         self.make_room(bytes.len() as u64)?;
 
-        // Another process may fetch the same at the same time.
-        let temporary = self.folder.join(format!("{name}.{}.tmp", std::process::id()));
-        let mut file = File::create(&temporary)?;
+        // Another process or thread may fetch the same at the same time. If it shared this file, it
+        // could empty it after the renaming, while it is being read.
+        let temporary = self.folder.join(format!("{name}.{:016x}.tmp", rand::random::<u64>()));
+        let mut file = File::create_new(&temporary)?;
         let path = self.folder.join(name);
         // IMPORTANT: a crash must not leave a partial file under the final name.
         let written = file
@@ -117,5 +118,38 @@ impl FileCache {
             total -= file.bytes;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+
+    use super::*;
+
+    #[test]
+    fn threads_that_cache_the_same_file_all_read_it_whole() {
+        const THREADS: usize = 4;
+        let recording = tempfile::tempdir().unwrap();
+        let cache = FileCache::of(recording.path());
+        let bytes = vec![7; 1 << 16];
+        let start = Barrier::new(THREADS);
+
+        let count_torn_reads = || {
+            let is_torn = |round: &usize| {
+                start.wait();
+                let file = cache.put(&format!("{round}.twp"), bytes.clone());
+                let mut read = vec![0; bytes.len()];
+                file.read_at(&mut read, 0).is_err() || read != bytes
+            };
+            (0..100).filter(is_torn).count()
+        };
+        let torn_reads: usize = std::thread::scope(|scope| {
+            let threads: Vec<_> = (0..THREADS).map(|_| scope.spawn(count_torn_reads)).collect();
+            threads.into_iter().map(|thread| thread.join().unwrap()).sum()
+        });
+
+        assert_eq!(torn_reads, 0);
+        assert_eq!(fs::read_dir(&cache.folder).unwrap().count(), 100);
     }
 }
