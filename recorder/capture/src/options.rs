@@ -150,6 +150,9 @@ pub struct StartOptions {
     pub topic_types: Vec<String>,
     /// Types whose topics are left out; overrides any selection.
     pub exclude_topic_types: Vec<String>,
+    /// Makes the recording a ring: heavy topics are recorded at a lower rate, so that about this
+    /// many bytes are written in a day. Snapshots are then ranges of the recording.
+    pub max_bytes_per_day: Option<u64>,
     /// Keep a clone of it to pause the recorder.
     pub pause: PauseSwitch,
 }

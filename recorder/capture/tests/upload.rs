@@ -10,8 +10,9 @@ use tidewire_bus::origin::Origin;
 use tidewire_bus::{RawTopic, testing};
 use tidewire_capture::CaptureOptions;
 use tidewire_capture::snapshots::finished;
-use tidewire_capture::upload::{Outbox, deliver, import};
-use tidewire_idl::{Guid, Sample};
+use tidewire_capture::upload::{Outbox, deliver, fleet, import, requests};
+use tidewire_idl::{Guid, InstanceState, Sample, SampleInfo};
+use tidewire_qos::{Durability, Qos};
 use tidewire_skip::until;
 use tidewire_store::{Store, StoreReader, TopicMeta};
 use tidewire_types::sensor::Temperature;
@@ -298,4 +299,51 @@ fn a_running_recorder_imports_by_itself() {
 
     assert_eq!(stored(&sites.office(), "fleet/image").len(), usize::from(FRAMES));
     sites.open_office().close().unwrap();
+}
+
+#[test]
+fn an_answer_has_only_the_last_latched_states_and_counts_the_gaps() {
+    let sites = Sites { dir: tempfile::tempdir().unwrap() };
+    let store = Store::open(sites.robot(), Default::default()).unwrap();
+    let record = |topic: &str, durability, writer: u8, numbers: &[u64]| {
+        let mut meta = TopicMeta::raw(topic, "Image");
+        meta.add_writer(Guid([writer; 16]), &Qos { durability, ..Qos::reliable() });
+        let topic = store.register_topic(&meta).unwrap();
+        for &sequence in numbers {
+            let info = SampleInfo {
+                source_time: sequence as i64,
+                reception_time: sequence as i64,
+                writer: Guid([writer; 16]),
+                sequence,
+                key: Default::default(),
+                state: InstanceState::Alive,
+                point: "base".into(),
+            };
+            store.append(topic, &Sample { info, payload: vec![0, 1, 0, 0].into() }).unwrap();
+        }
+    };
+    // The map's first writer has long ended.
+    record("map", Durability::TransientLocal, 1, &[1]);
+    record("map", Durability::TransientLocal, 2, &[2, 3, 4, 12]);
+    record("image", Durability::Volatile, 3, &[5, 10, 14, 15]);
+    store.close().unwrap();
+
+    let office = sites.open_office();
+    let robot = fleet::Robot { robot: "robot1".into(), ..Default::default() };
+    fleet::write(&sites.office(), vec![robot]).unwrap();
+    let request = requests::Request::new("robot1", 10..20, Vec::new());
+    requests::add(&sites.office(), &request).unwrap();
+    let mut outbox = sites.outbox();
+    outbox.set_requests(vec![request]);
+    while let Some(chunk) = outbox.next_chunk().unwrap() {
+        sites.deliver("robot1", &[chunk]);
+        outbox.confirm().unwrap();
+    }
+    import(&office).unwrap();
+
+    let maps = stored(&sites.office(), "fleet/map");
+    assert_eq!(Vec::from_iter(maps.iter().map(|map| map.info.sequence)), [1, 4, 12]);
+    let answer = requests::progress(&sites.office()).unwrap().remove(0);
+    assert_eq!(answer.expected_bytes, Some(answer.bytes));
+    assert_eq!(answer.missing, ["robot1 has not recorded 3 of the samples of image from then"]);
 }

@@ -18,6 +18,8 @@ use tidewire_store::{Batch, Kind, Store, TableName, Value};
 use tidewire_table::{MAX_TAGS, SeriesRefusal, TIME};
 use tidewire_types::line::{RowRef, ScalarRef, TagsError, read_tags};
 
+use super::quoted::QuotedNumbers;
+
 /// A batch ends when one of its tables has this many cells. Each column has a cell for each row, so
 /// a few lines with a thousand fields each would take much memory among thousands of others.
 const MAX_BATCH_CELLS: usize = 1 << 20;
@@ -73,6 +75,7 @@ pub(crate) fn fill_batch<'a>(
     let mut current_topic = None;
     let mut table_index = 0;
     let mut columns = ColumnCache::default();
+    let mut quoted_numbers = None;
     let mut taken = samples.len();
 
     for (position, (topic, sample)) in samples.iter().enumerate() {
@@ -80,6 +83,7 @@ pub(crate) fn fill_batch<'a>(
             current_topic = Some(*topic);
             table_index = batch.place(table_of(*topic));
             columns = ColumnCache::default();
+            quoted_numbers = None;
             if arrivals.len() <= table_index {
                 arrivals.resize(table_index + 1, Vec::new());
             }
@@ -89,7 +93,9 @@ pub(crate) fn fill_batch<'a>(
         if sample.info.state != InstanceState::Alive {
             continue;
         }
-        match add_row(batch, table_index, &mut columns, sample) {
+        let quoted =
+            quoted_numbers.get_or_insert_with(|| QuotedNumbers::new(store, table_of(*topic)));
+        match add_row(batch, table_index, &mut columns, quoted, sample) {
             Ok(arrival) => arrivals[table_index].push(arrival),
             Err(error) => on_error(position, error),
         }
@@ -124,6 +130,7 @@ fn add_row(
     batch: &mut Batch,
     table_index: usize,
     columns: &mut ColumnCache,
+    quoted_numbers: &mut QuotedNumbers<'_>,
     sample: &Sample,
 ) -> Result<Option<i64>, RowError> {
     let mut row = RowRef::decode(&sample.payload)?;
@@ -140,8 +147,12 @@ fn add_row(
     if tags.iter().any(|(name, _)| *name == TIME) {
         return Err(RowError::Name(NameError::TimeTag));
     }
-    columns.check_names(&row.fields).map_err(RowError::Name)?;
     let rows = batch.at(table_index);
+    if !columns.begins_with(&row.fields) {
+        columns.check_names(&row.fields).map_err(RowError::Name)?;
+        let names = row.fields.iter().map(|(name, _)| &**name);
+        rows.table().admit_fields(names).map_err(|_| RowError::TooManySeries)?;
+    }
     rows.table().admit(tags.iter().copied()).map_err(|refusal| match refusal {
         SeriesRefusal::TooManyTags => RowError::Name(NameError::TooManyTags),
         SeriesRefusal::TooManySeries => RowError::TooManySeries,
@@ -149,7 +160,13 @@ fn add_row(
 
     let series = rows.series(tags.iter().copied());
     for (position, (name, scalar)) in row.fields.iter().enumerate() {
-        let value = cell_value(scalar);
+        let value = match scalar {
+            ScalarRef::Number(number) => Value::Float(*number),
+            ScalarRef::Integer(number) => Value::Integer(*number),
+            ScalarRef::UnsignedInteger(number) => Value::Unsigned(*number),
+            ScalarRef::Flag(flag) => Value::Boolean(*flag),
+            ScalarRef::Text(text) => quoted_numbers.value(name, text),
+        };
         let column =
             columns.find(position, name, value.kind(), |name, kind| rows.column(name, kind));
         rows.set(column, value);
@@ -183,17 +200,6 @@ fn rename_point_tag(tags: &mut [(Cow<'_, str>, Cow<'_, str>)]) {
     *name = free_name.into();
 }
 
-#[inline]
-fn cell_value<'a>(scalar: &'a ScalarRef<'_>) -> Value<'a> {
-    match scalar {
-        ScalarRef::Number(number) => Value::Float(*number),
-        ScalarRef::Integer(number) => Value::Integer(*number),
-        ScalarRef::UnsignedInteger(number) => Value::Unsigned(*number),
-        ScalarRef::Flag(flag) => Value::Boolean(*flag),
-        ScalarRef::Text(text) => Value::Text(text),
-    }
-}
-
 /// The columns of the previous row, by the positions of its fields. Most rows have the same fields
 /// in the same order. The cached names are always valid and distinct.
 #[derive(Default)]
@@ -208,14 +214,13 @@ struct CachedField {
 }
 
 impl ColumnCache {
-    /// Validates a row's field names, unless the cache begins with the same.
-    fn check_names(&mut self, fields: &[(Cow<'_, str>, ScalarRef<'_>)]) -> Result<(), NameError> {
-        let are_cached = fields.len() <= self.fields.len()
-            && fields.iter().zip(&self.fields).all(|((name, _), cached)| *name == cached.name);
-        if are_cached {
-            return Ok(());
-        }
+    fn begins_with(&self, fields: &[(Cow<'_, str>, ScalarRef<'_>)]) -> bool {
+        fields.len() <= self.fields.len()
+            && fields.iter().zip(&self.fields).all(|((name, _), cached)| *name == cached.name)
+    }
 
+    /// Validates the field names of a row that the cache does not begin with.
+    fn check_names(&mut self, fields: &[(Cow<'_, str>, ScalarRef<'_>)]) -> Result<(), NameError> {
         let mut names = HashSet::new();
         for (name, _) in fields {
             if name.is_empty() {

@@ -6,6 +6,7 @@
 
 mod buffer;
 mod convert;
+mod quoted;
 
 use std::collections::HashSet;
 

@@ -10,18 +10,18 @@
 //!
 //! Topics are identified by their index in the recorder's list.
 
-use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tidewire_bus::origin::Origin;
 use tidewire_bus::{EndpointInfo, Guid, InstanceState, KeyHash, Sample, now_ns};
 use tidewire_store::TopicId;
 use tidewire_text::duration::saturating_nanos;
 use tidewire_text::hex;
 
-use super::entry::{Snapshot, SnapshotState, Trigger};
-use super::trigger::{SourceClock, TriggerTopic};
+use super::entry::{Snapshot, SnapshotState};
+use super::listed::ListedSnapshot;
+use super::trigger::{Firing, TriggerWatch};
 use crate::options::SnapshotOptions;
 use crate::stats::SnapshotStats;
 
@@ -39,11 +39,11 @@ pub(crate) struct BufferedSample {
 }
 
 impl BufferedSample {
-    fn reception_time(&self) -> i64 {
+    pub(super) fn reception_time(&self) -> i64 {
         self.sample.info.reception_time
     }
 
-    fn memory(&self) -> usize {
+    pub(super) fn memory(&self) -> usize {
         self.sample.payload.len() + SAMPLE_OVERHEAD_BYTES
     }
 }
@@ -87,7 +87,7 @@ impl LatchedState {
 /// The snapshot that is being written.
 struct CurrentSnapshot {
     /// The description for the list. It counts only the samples that were written.
-    entry: Snapshot,
+    entry: ListedSnapshot,
     last_trigger: Instant,
     /// The samples that belong to it, written or not.
     samples: u64,
@@ -105,19 +105,13 @@ pub(crate) struct SnapshotBuffer {
     options: SnapshotOptions,
     /// How long a snapshot stays open after its last trigger.
     open_time: Duration,
-    /// When the recorder started, in ns since the Unix epoch.
-    started_ns: i64,
     /// The latest samples, in the order of their arrival.
     window: VecDeque<BufferedSample>,
     window_bytes: usize,
     latched: LatchedState,
-    topic_names: HashMap<usize, String>,
-    triggers: HashMap<usize, TriggerTopic>,
-    /// Every writer that has been on the bus, and whether it stands for one of another site.
-    writer_clocks: HashMap<Guid, SourceClock>,
-    other_sites: BTreeSet<String>,
+    triggers: TriggerWatch,
     /// The first trigger that has not started or extended a snapshot yet.
-    pending_trigger: Option<Trigger>,
+    pending_trigger: Option<Firing>,
     current: Option<CurrentSnapshot>,
     /// Samples of the current snapshot that are not written yet.
     unwritten: VecDeque<BufferedSample>,
@@ -130,16 +124,12 @@ pub(crate) struct SnapshotBuffer {
 impl SnapshotBuffer {
     pub fn new(options: SnapshotOptions, open_time: Duration) -> Self {
         Self {
+            triggers: TriggerWatch::new(options.clone()),
             options,
             open_time,
-            started_ns: now_ns(),
             window: VecDeque::new(),
             window_bytes: 0,
             latched: LatchedState::default(),
-            topic_names: HashMap::new(),
-            triggers: HashMap::new(),
-            writer_clocks: HashMap::new(),
-            other_sites: BTreeSet::new(),
             pending_trigger: None,
             current: None,
             unwritten: VecDeque::new(),
@@ -150,29 +140,11 @@ impl SnapshotBuffer {
     }
 
     pub fn add_topic(&mut self, topic: usize, name: &str, type_name: &str) {
-        self.topic_names.insert(topic, name.to_owned());
-        if self.options.is_trigger(name) {
-            self.triggers.insert(topic, TriggerTopic::new(type_name, self.started_ns));
-        }
+        self.triggers.add_topic(topic, name, type_name);
     }
 
-    /// Learns which writers stand for writers of other sites.
     pub fn note_writers(&mut self, writers: &[EndpointInfo]) {
-        for writer in writers {
-            if self.writer_clocks.contains_key(&writer.guid) {
-                continue;
-            }
-            let Some(origin) = Origin::of(&writer.qos) else {
-                self.writer_clocks.insert(writer.guid, SourceClock::ThisSite);
-                continue;
-            };
-
-            self.writer_clocks.insert(writer.guid, SourceClock::OtherSite);
-            // A replay that is kept local has an origin without a site.
-            if !origin.site.is_empty() {
-                self.other_sites.insert(origin.site);
-            }
-        }
+        self.triggers.note_writers(writers);
     }
 
     /// Adds a sample to the open snapshot, or else to the window.
@@ -195,22 +167,17 @@ impl SnapshotBuffer {
     }
 
     fn check_trigger(&mut self, buffered: &BufferedSample) {
-        let Some(trigger) = self.triggers.get_mut(&buffered.topic) else { return };
-        // A sample can arrive before its writer is discovered. Its source time is then not trusted
-        // to show it as old, since missing a trigger is worse than a needless snapshot.
-        let known_clock = self.writer_clocks.get(&buffered.sample.info.writer).copied();
-        let clock = known_clock.unwrap_or(SourceClock::OtherSite);
-
-        if trigger.fires(&buffered.sample, buffered.is_durable, clock) {
-            let topic = self.topic_names.get(&buffered.topic).cloned();
-            self.pending_trigger
-                .get_or_insert(Trigger { topic, time_ns: buffered.reception_time() });
+        let firings = self.triggers.check(buffered.topic, &buffered.sample, buffered.is_durable);
+        if let Some(mut firing) = firings.into_iter().next() {
+            // The buffer has only the latest samples, whichever time the trigger is about.
+            firing.trigger.time_ns = buffered.reception_time();
+            self.pending_trigger.get_or_insert(firing);
         }
     }
 
     /// Triggers a snapshot without a sample.
     pub fn request(&mut self) {
-        self.pending_trigger.get_or_insert(Trigger { topic: None, time_ns: now_ns() });
+        self.pending_trigger.get_or_insert_with(Firing::requested);
     }
 
     /// Whether a snapshot is triggered, open or being written.
@@ -245,7 +212,7 @@ impl SnapshotBuffer {
 
     /// Starts, extends or closes a snapshot, as triggers and the time demand. Returns a snapshot
     /// that has just started.
-    pub fn advance(&mut self, now: Instant) -> Option<Snapshot> {
+    pub fn advance(&mut self, now: Instant) -> Option<ListedSnapshot> {
         // A trigger waits until the previous snapshot is written, whose samples take memory, too.
         let started = if self.current.is_none() { self.start(now) } else { None };
         self.extend_or_close(now);
@@ -276,8 +243,8 @@ impl SnapshotBuffer {
 
     /// Starts a snapshot, if one is triggered. Returns the description from which it is finished
     /// after a crash.
-    fn start(&mut self, now: Instant) -> Option<Snapshot> {
-        let trigger = self.pending_trigger.take()?;
+    fn start(&mut self, now: Instant) -> Option<ListedSnapshot> {
+        let Firing { trigger, cause } = self.pending_trigger.take()?;
         self.trim(now_ns());
         let latched = self.latched.take();
 
@@ -293,15 +260,11 @@ impl SnapshotBuffer {
         self.window_bytes = 0;
 
         // It is not known yet which bridged writers have samples in the snapshot, so all are named.
-        let bridged =
-            self.writer_clocks.iter().filter(|(_, clock)| **clock == SourceClock::OtherSite);
-        let entry = Snapshot::new(start_ns, trigger);
-        let started = Snapshot {
-            oldest_ns: Some(oldest_ns.min(start_ns)),
-            bridged_writers: bridged.map(|(writer, _)| hex(&writer.0)).collect(),
-            other_sites: self.other_sites.clone(),
-            ..entry.clone()
-        };
+        let entry = ListedSnapshot { cause, ..Snapshot::new(start_ns, trigger).into() };
+        let mut started = entry.clone();
+        started.oldest_ns = Some(oldest_ns.min(start_ns));
+        started.bridged_writers = self.triggers.bridged_writers();
+        started.other_sites = self.triggers.other_sites();
         self.current = Some(CurrentSnapshot {
             entry,
             last_trigger: now,
@@ -316,11 +279,11 @@ impl SnapshotBuffer {
         let buffered = self.unwritten.pop_front()?;
         self.unwritten_bytes -= buffered.memory();
         if let Some(current) = &mut self.current
-            && let Some(topic) = self.topic_names.get(&buffered.topic)
+            && let Some(topic) = self.triggers.topic_name(buffered.topic)
         {
             current.entry.count(topic, &buffered.sample);
             let writer = buffered.sample.info.writer;
-            if self.writer_clocks.get(&writer) == Some(&SourceClock::OtherSite) {
+            if self.triggers.is_bridged(&writer) {
                 current.bridged_writers.insert(writer);
             }
         }
@@ -335,16 +298,15 @@ impl SnapshotBuffer {
     }
 
     /// The current snapshot, once it is closed and all its samples are written.
-    pub fn take_written(&mut self) -> Option<Snapshot> {
+    pub fn take_written(&mut self) -> Option<ListedSnapshot> {
         if !self.unwritten.is_empty() {
             return None;
         }
-        let current = self.current.take_if(|current| !current.is_open())?;
-        Some(Snapshot {
-            bridged_writers: current.bridged_writers.iter().map(|writer| hex(&writer.0)).collect(),
-            other_sites: self.other_sites.clone(),
-            ..current.entry
-        })
+        let CurrentSnapshot { mut entry, bridged_writers, .. } =
+            self.current.take_if(|current| !current.is_open())?;
+        entry.bridged_writers = bridged_writers.iter().map(|writer| hex(&writer.0)).collect();
+        entry.other_sites = self.triggers.other_sites();
+        Some(entry)
     }
 
     pub fn stats(&self) -> SnapshotStats {
@@ -360,6 +322,7 @@ impl SnapshotBuffer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::snapshots::Trigger;
     use tidewire_bus::SampleInfo;
 
     fn buffered(topic: usize, time: i64, key: u8, state: InstanceState) -> BufferedSample {

@@ -11,6 +11,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
+use tidewire_bus::origin::is_at;
 use tidewire_idl::Sample;
 
 /// The length of a snapshot's id, in hexadecimal digits.
@@ -112,6 +113,12 @@ pub struct Upload {
     pub last_chunk: Option<u64>,
 }
 
+/// An id is random, since the clock of a robot may repeat itself.
+pub(crate) fn random_id() -> String {
+    let id_bits = RandomState::new().hash_one(tidewire_bus::now_ns()) >> (64 - 4 * ID_DIGITS);
+    format!("{id_bits:0ID_DIGITS$x}")
+}
+
 impl Upload {
     /// Notes that a chunk was imported. Returns whether that is the first time.
     pub(crate) fn receive(&mut self, index: u64) -> bool {
@@ -132,18 +139,15 @@ impl Upload {
     }
 
     fn has_point(&self, point: &str) -> bool {
-        is_at_site(point, &self.site) || self.points.contains(point)
+        is_at(&self.site, point) || self.points.contains(point)
     }
 }
 
 impl Snapshot {
-    /// An open snapshot without samples. Its id is random, since the clock of a robot may repeat
-    /// itself.
+    /// An open snapshot without samples.
     pub(crate) fn new(start_ns: i64, trigger: Trigger) -> Self {
-        let random = RandomState::new().hash_one(trigger.time_ns);
-        let id_bits = random >> (64 - 4 * ID_DIGITS);
         Self {
-            id: format!("{id_bits:0ID_DIGITS$x}"),
+            id: random_id(),
             start_ns,
             end_ns: trigger.time_ns.max(start_ns),
             trigger,
@@ -195,7 +199,7 @@ impl Snapshot {
     fn knows_as_remote(&self, point: &str) -> bool {
         match &self.upload {
             Some(upload) => upload.has_point(point),
-            None => self.other_sites.iter().any(|site| is_at_site(point, site)),
+            None => self.other_sites.iter().any(|site| is_at(site, point)),
         }
     }
 }
@@ -216,11 +220,6 @@ pub fn around<'a>(
             None => !is_remote,
         })
         .collect()
-}
-
-/// Whether a collection point is called `site` or `site/…`.
-fn is_at_site(point: &str, site: &str) -> bool {
-    point.strip_prefix(site).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 #[cfg(test)]

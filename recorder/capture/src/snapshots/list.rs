@@ -17,10 +17,14 @@ use tidewire_log::files::{OsFiles, if_exists, replace, sync_parent};
 use tidewire_store::{StoreError, json};
 
 use super::entry::{Snapshot, SnapshotState};
+use super::listed::ListedSnapshot;
 use crate::companions::SNAPSHOTS_FILE;
 
 /// Fewer outdated lines are not worth rewriting the file.
 const MIN_OUTDATED_LINES: usize = 64;
+
+/// Of the snapshots whose samples may be gone or never have come, this many of each site stay.
+const MAX_TRANSIENT: usize = 1000;
 
 /// The recorder's thread and the importer both append, and a compaction must not lose the other's
 /// line.
@@ -36,18 +40,26 @@ pub(crate) fn path(dir: &Path) -> PathBuf {
 /// # Errors
 /// The list exists, but cannot be read.
 pub fn finished(dir: &Path) -> Result<Vec<Snapshot>, StoreError> {
+    Ok(finished_as_listed(dir)?.into_iter().map(|listed| listed.snapshot).collect())
+}
+
+/// The [`finished`] snapshots, with all that the list has of them.
+///
+/// # Errors
+/// The list exists, but cannot be read.
+pub fn finished_as_listed(dir: &Path) -> Result<Vec<ListedSnapshot>, StoreError> {
     let mut snapshots = all(dir)?;
     snapshots.retain(|snapshot| snapshot.state != SnapshotState::Open);
     Ok(snapshots)
 }
 
 /// All snapshots of a recording: the [`finished`] ones and those that are open.
-pub(crate) fn all(dir: &Path) -> Result<Vec<Snapshot>, StoreError> {
+pub(crate) fn all(dir: &Path) -> Result<Vec<ListedSnapshot>, StoreError> {
     Ok(parse(&read(dir)?))
 }
 
 /// Adds or updates a snapshot, and returns once that is on disk.
-pub(crate) fn put(dir: &Path, snapshot: &Snapshot) -> Result<(), StoreError> {
+pub(crate) fn put(dir: &Path, snapshot: &ListedSnapshot) -> Result<(), StoreError> {
     let _guard = WRITE_LOCK.lock();
     let path = path(dir);
     append(&path, encode_line(snapshot)).map_err(|source| StoreError::Io {
@@ -61,7 +73,8 @@ pub(crate) fn put(dir: &Path, snapshot: &Snapshot) -> Result<(), StoreError> {
 pub(crate) fn compact(dir: &Path) -> Result<(), StoreError> {
     let _guard = WRITE_LOCK.lock();
     let text = read(dir)?;
-    let snapshots = parse(&text);
+    let mut snapshots = parse(&text);
+    forget_oldest_transient(&mut snapshots);
     let outdated = lines(&text).count() - snapshots.len();
     if outdated <= snapshots.len().max(MIN_OUTDATED_LINES) {
         return Ok(());
@@ -74,6 +87,21 @@ pub(crate) fn compact(dir: &Path) -> Result<(), StoreError> {
         doing: "write",
         source,
     })
+}
+
+/// A trigger that flaps would otherwise make the list grow without end.
+fn forget_oldest_transient(snapshots: &mut Vec<ListedSnapshot>) {
+    let mut counts: HashMap<Option<String>, usize> = HashMap::new();
+    snapshots.reverse();
+    snapshots.retain(|snapshot| {
+        if !snapshot.is_range && snapshot.left_out().is_none() {
+            return true;
+        }
+        let count = counts.entry(snapshot.site().map(str::to_owned)).or_default();
+        *count += 1;
+        *count <= MAX_TRANSIENT
+    });
+    snapshots.reverse();
 }
 
 /// The contents of the file. A missing file is an empty list.
@@ -90,10 +118,10 @@ fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// The latest description of each snapshot, in the order of their first lines.
-fn parse(text: &[u8]) -> Vec<Snapshot> {
+fn parse(text: &[u8]) -> Vec<ListedSnapshot> {
     let mut snapshots = Vec::new();
     let mut positions = HashMap::new();
-    for snapshot in lines(text).filter_map(|line| json::decode::<Snapshot>(line).ok()) {
+    for snapshot in lines(text).filter_map(|line| json::decode::<ListedSnapshot>(line).ok()) {
         // Each site chooses its ids by itself.
         let key = (snapshot.site().map(str::to_owned), snapshot.id.clone());
         match positions.entry(key) {
@@ -107,7 +135,7 @@ fn parse(text: &[u8]) -> Vec<Snapshot> {
     snapshots
 }
 
-fn encode_line(snapshot: &Snapshot) -> Vec<u8> {
+fn encode_line(snapshot: &ListedSnapshot) -> Vec<u8> {
     let mut line = json::encode(snapshot);
     line.push(b'\n');
     line
@@ -137,8 +165,9 @@ fn ends_mid_line(file: &File) -> io::Result<bool> {
 mod tests {
     use super::*;
 
-    fn snapshot(id: &str, end_ns: i64) -> Snapshot {
+    fn snapshot(id: &str, end_ns: i64) -> ListedSnapshot {
         Snapshot { id: id.into(), end_ns, state: SnapshotState::Finished, ..Snapshot::default() }
+            .into()
     }
 
     #[test]
@@ -151,8 +180,8 @@ mod tests {
         let text = read(dir).unwrap();
         fs::write(path(dir), &text[..text.len() - 9]).unwrap();
         put(dir, &snapshot("a", 3)).unwrap();
-        put(dir, &Snapshot { state: SnapshotState::Open, ..snapshot("c", 1) }).unwrap();
-        assert_eq!(finished(dir).unwrap(), [snapshot("a", 3), snapshot("b", 1)]);
+        put(dir, &Snapshot { id: "c".into(), ..Snapshot::default() }.into()).unwrap();
+        assert_eq!(finished_as_listed(dir).unwrap(), [snapshot("a", 3), snapshot("b", 1)]);
     }
 
     #[test]
@@ -164,6 +193,6 @@ mod tests {
             .unwrap();
         compact(dir).unwrap();
         assert_eq!(lines(&read(dir).unwrap()).count(), 2);
-        assert_eq!(finished(dir).unwrap(), [snapshot("b", 99), snapshot("a", 99)]);
+        assert_eq!(finished_as_listed(dir).unwrap(), [snapshot("b", 99), snapshot("a", 99)]);
     }
 }

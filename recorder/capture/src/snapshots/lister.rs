@@ -10,6 +10,7 @@ use tidewire_store::{Order, Store, StoreError};
 
 use super::entry::{Snapshot, SnapshotState};
 use super::list;
+use super::listed::ListedSnapshot;
 
 /// Lines that wait for the store's commit, so that the recorder's thread need not.
 #[derive(Default)]
@@ -18,13 +19,13 @@ pub(crate) struct SnapshotLister {
 }
 
 struct WaitingLine {
-    snapshot: Snapshot,
+    snapshot: ListedSnapshot,
     after_seq: u64,
 }
 
 impl SnapshotLister {
     /// Queues a line that is due once the journal is synced up to the sequence number `after_seq`.
-    pub fn add(&mut self, snapshot: Snapshot, after_seq: u64) {
+    pub fn add(&mut self, snapshot: ListedSnapshot, after_seq: u64) {
         self.waiting.push_back(WaitingLine { snapshot, after_seq });
     }
 
@@ -52,7 +53,12 @@ pub(crate) fn finish_interrupted(store: &Store) -> Result<(), StoreError> {
             continue;
         }
 
-        count_surviving_samples(store, &mut snapshot)?;
+        if snapshot.is_range {
+            store.sync()?;
+            super::range::measure_in_ring(store, &mut snapshot)?;
+        } else {
+            count_surviving_samples(store, &mut snapshot)?;
+        }
         snapshot.state = SnapshotState::Interrupted;
         list::put(store.dir(), &snapshot)?;
         tracing::info!(

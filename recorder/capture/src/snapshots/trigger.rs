@@ -4,9 +4,15 @@
 //! for late joiners, is about the past. And ROS 2 publishes diagnostics all the time, so those fire
 //! only when the level of a status rises. Times are ns since the Unix epoch.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
-use tidewire_idl::{Codec, InstanceState, KeyHash, Sample, Value};
+use tidewire_bus::origin::Origin;
+use tidewire_bus::{EndpointInfo, now_ns};
+use tidewire_idl::{Codec, Guid, InstanceState, KeyHash, Sample, Value};
+use tidewire_text::hex;
+
+use super::entry::Trigger;
+use crate::options::SnapshotOptions;
 
 const DIAGNOSTIC_ARRAY: &str = "diagnostic_msgs::msg::dds_::DiagnosticArray_";
 
@@ -19,6 +25,123 @@ const HISTORY_NS: i64 = 2_000_000_000;
 /// Statuses or samples that are remembered per topic. Forgetting them costs at most a needless
 /// snapshot.
 const MAX_REMEMBERED: usize = 4096;
+
+/// A warning that names a time further back is taken to have another clock, such as a simulation's.
+const MAX_LATENESS_NS: i64 = 30 * 86_400_000_000_000;
+
+/// The values by which a detector's statuses of one name differ in what they are about.
+const CAUSE_KEYS: [&str; 2] = ["model", "fields"];
+
+/// A trigger, with the time of what it reports.
+pub(super) struct Firing {
+    pub trigger: Trigger,
+    /// The same for all triggers that report the same thing.
+    pub cause: String,
+}
+
+impl Firing {
+    /// A trigger without a sample, such as a signal.
+    pub fn requested() -> Self {
+        Self { trigger: Trigger { topic: None, time_ns: now_ns() }, cause: String::new() }
+    }
+}
+
+/// Watches all trigger topics of a recorder, which are identified by their index in its list.
+pub(crate) struct TriggerWatch {
+    options: SnapshotOptions,
+    /// When the recorder started.
+    started_ns: i64,
+    topic_names: HashMap<usize, String>,
+    triggers: HashMap<usize, TriggerTopic>,
+    /// Every writer that has been on the bus, and whether it stands for one of another site.
+    writer_clocks: HashMap<Guid, SourceClock>,
+    other_sites: BTreeSet<String>,
+}
+
+impl TriggerWatch {
+    pub fn new(options: SnapshotOptions) -> Self {
+        Self {
+            options,
+            started_ns: now_ns(),
+            topic_names: HashMap::new(),
+            triggers: HashMap::new(),
+            writer_clocks: HashMap::new(),
+            other_sites: BTreeSet::new(),
+        }
+    }
+
+    pub fn add_topic(&mut self, topic: usize, name: &str, type_name: &str) {
+        self.topic_names.insert(topic, name.to_owned());
+        if self.options.is_trigger(name) {
+            self.triggers.insert(topic, TriggerTopic::new(type_name, self.started_ns));
+        }
+    }
+
+    /// Learns which writers stand for writers of other sites.
+    pub fn note_writers(&mut self, writers: &[EndpointInfo]) {
+        for writer in writers {
+            if self.writer_clocks.contains_key(&writer.guid) {
+                continue;
+            }
+            let Some(origin) = Origin::of(&writer.qos) else {
+                self.writer_clocks.insert(writer.guid, SourceClock::ThisSite);
+                continue;
+            };
+
+            self.writer_clocks.insert(writer.guid, SourceClock::OtherSite);
+            // A replay that is kept local has an origin without a site.
+            if !origin.site.is_empty() {
+                self.other_sites.insert(origin.site);
+            }
+        }
+    }
+
+    /// What a sample triggers.
+    pub(super) fn check(&mut self, topic: usize, sample: &Sample, is_durable: bool) -> Vec<Firing> {
+        let Some(trigger) = self.triggers.get_mut(&topic) else { return Vec::new() };
+        // A sample can arrive before its writer is discovered. Its source time is then not trusted
+        // to show it as old, since missing a trigger is worse than a needless snapshot.
+        let known_clock = self.writer_clocks.get(&sample.info.writer).copied();
+        let alarms =
+            trigger.alarms(sample, is_durable, known_clock.unwrap_or(SourceClock::OtherSite));
+
+        let name = self.topic_name(topic).unwrap_or_default();
+        let received = sample.info.reception_time;
+        let plausible = received.saturating_sub(MAX_LATENESS_NS)..received;
+        let firing = |Alarm { subject, time_ns }| {
+            let time_ns = time_ns.filter(|time| plausible.contains(time)).unwrap_or(received);
+            let trigger = Trigger { topic: Some(name.to_owned()), time_ns };
+            Firing { trigger, cause: format!("{name} {subject}").trim_end().to_owned() }
+        };
+        alarms.into_iter().map(firing).collect()
+    }
+
+    pub(super) fn topic_name(&self, topic: usize) -> Option<&str> {
+        self.topic_names.get(&topic).map(String::as_str)
+    }
+
+    pub(super) fn is_bridged(&self, writer: &Guid) -> bool {
+        self.writer_clocks.get(writer) == Some(&SourceClock::OtherSite)
+    }
+
+    /// The GUIDs, in hexadecimal, of all writers that have stood for those of other sites.
+    pub(super) fn bridged_writers(&self) -> BTreeSet<String> {
+        let bridged = self.writer_clocks.keys().filter(|writer| self.is_bridged(writer));
+        bridged.map(|writer| hex(&writer.0)).collect()
+    }
+
+    pub(super) fn other_sites(&self) -> BTreeSet<String> {
+        self.other_sites.clone()
+    }
+}
+
+/// What a sample reports, as far as its type tells.
+#[derive(Default)]
+struct Alarm {
+    subject: String,
+    /// When that began.
+    time_ns: Option<i64>,
+}
 
 /// Whose clock gave a sample its source time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,23 +169,19 @@ impl TriggerTopic {
         Self { started_ns, seen: HashSet::new(), diagnostics }
     }
 
-    /// Whether a sample starts or extends a snapshot.
-    pub fn fires(&mut self, sample: &Sample, is_durable: bool, clock: SourceClock) -> bool {
+    /// The reasons for which a sample starts or extends a snapshot.
+    fn alarms(&mut self, sample: &Sample, is_durable: bool, clock: SourceClock) -> Vec<Alarm> {
         if sample.info.state != InstanceState::Alive {
-            return false;
+            return Vec::new();
         }
 
         // History updates the levels, too: a warning that is only repeated afterwards is not new.
-        let is_alarming = match &mut self.diagnostics {
+        let alarms = match &mut self.diagnostics {
             Some(levels) => levels.update(&sample.payload),
-            None => true,
+            None => vec![Alarm::default()],
         };
-        if !is_alarming {
-            return false;
-        }
-
-        let is_history = is_durable && self.check_history(sample, clock);
-        !is_history
+        let is_history = !alarms.is_empty() && is_durable && self.check_history(sample, clock);
+        if is_history { Vec::new() } else { alarms }
     }
 
     /// Returns whether a durable sample is history, rather than written just now. A sample of
@@ -102,12 +221,12 @@ impl DiagnosticLevels {
         Some(Self { codec: Codec::new(&ty).ok()?, levels: HashMap::new() })
     }
 
-    /// Takes the statuses of a `DiagnosticArray`. Returns whether the level of one has risen.
-    fn update(&mut self, payload: &[u8]) -> bool {
-        let Ok(array) = self.codec.decode(payload) else { return false };
-        let Some(Value::Sequence(statuses)) = array.get("status") else { return false };
+    /// Takes the statuses of a `DiagnosticArray`. Returns those whose level has risen.
+    fn update(&mut self, payload: &[u8]) -> Vec<Alarm> {
+        let mut alarms = Vec::new();
+        let Ok(array) = self.codec.decode(payload) else { return alarms };
+        let Some(Value::Sequence(statuses)) = array.get("status") else { return alarms };
 
-        let mut has_risen = false;
         for status in statuses {
             let key = StatusId {
                 name: text_member(status, "name"),
@@ -115,7 +234,15 @@ impl DiagnosticLevels {
             };
             let level = status.get("level").and_then(Value::as_i64).unwrap_or(LEVEL_OK);
             let previous_level = self.levels.remove(&key).unwrap_or(LEVEL_OK);
-            has_risen |= level > previous_level;
+            if level > previous_level {
+                let about = CAUSE_KEYS.map(|key| status_value(status, key).unwrap_or_default());
+                let subject =
+                    format!("{} {} {level} {}", key.name, key.hardware_id, about.join(" "));
+                alarms.push(Alarm {
+                    subject,
+                    time_ns: start_of(status).or_else(|| stamp_of(&array)),
+                });
+            }
 
             if level == LEVEL_OK {
                 continue;
@@ -125,8 +252,26 @@ impl DiagnosticLevels {
             }
             self.levels.insert(key, level);
         }
-        has_risen
+        alarms
     }
+}
+
+/// The value of a key in a status.
+fn status_value<'v>(status: &'v Value, key: &str) -> Option<&'v str> {
+    let Value::Sequence(pairs) = status.get("values")? else { return None };
+    let pair = pairs.iter().find(|pair| pair.get("key").and_then(Value::as_str) == Some(key))?;
+    pair.get("value")?.as_str()
+}
+
+/// A detector names the start of an anomaly in seconds since the Unix epoch.
+fn start_of(status: &Value) -> Option<i64> {
+    let seconds: f64 = status_value(status, "start")?.parse().ok()?;
+    Some((seconds * 1e9) as i64)
+}
+
+fn stamp_of(array: &Value) -> Option<i64> {
+    let stamp = array.get("header")?.get("stamp")?;
+    Some(stamp.get("sec")?.as_i64()? * 1_000_000_000 + stamp.get("nanosec")?.as_i64()?)
 }
 
 fn text_member(status: &Value, member: &str) -> String {
@@ -135,12 +280,18 @@ fn text_member(status: &Value, member: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tidewire_idl::{Guid, SampleInfo};
+    use tidewire_idl::SampleInfo;
 
     use super::SourceClock::{OtherSite, ThisSite};
     use super::*;
 
     const STARTED: i64 = 1_000_000_000_000;
+
+    impl TriggerTopic {
+        fn fires(&mut self, sample: &Sample, is_durable: bool, clock: SourceClock) -> bool {
+            !self.alarms(sample, is_durable, clock).is_empty()
+        }
+    }
 
     fn sample(source_time: i64, reception_time: i64, payload: Vec<u8>) -> Sample {
         let info = SampleInfo {

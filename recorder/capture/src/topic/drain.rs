@@ -23,7 +23,8 @@ use tidewire_store::TopicId;
 use super::filter::ContentFilter;
 use super::handover::Handover;
 use super::readers::ClassReader;
-use super::{Appended, TopicRecorder};
+use super::versions::WriterRoute;
+use super::{Appended, NO_SYNC_NEEDED, TopicRecorder};
 use crate::durable::{DurabilityThread, TopicFeed};
 use crate::error::CaptureError;
 use crate::pause::Pauses;
@@ -39,6 +40,9 @@ const MAX_BYTES_PER_POLL: usize = 4 << 20;
 /// With this many bytes in the queue, samples no longer wait for the name of their node or for
 /// their type.
 const MAX_WAITING_BYTES: usize = 64 << 20;
+
+/// How long the samples of a writer wait for its discovery, which tells its version of the type.
+const DISCOVERY_TIMEOUT_NS: i64 = 500_000_000;
 
 /// Appends the first samples of a slice to the recording. Without a [`TopicId`] they become rows.
 type AppendFn<'a> =
@@ -226,6 +230,11 @@ impl TopicRecorder {
         if self.is_durable {
             self.delivered.note(&sample);
         }
+        self.note_delivery(sample.info.writer);
+        if self.routes.of(&sample.info.writer) == Some(WriterRoute::Replayed) {
+            self.filtered_in_recorder += 1;
+            return;
+        }
         if self.mismatched_writers.contains(&sample.info.writer) {
             self.count_rejected_on_arrival();
             return;
@@ -260,7 +269,7 @@ impl TopicRecorder {
     /// The next sample that need not wait, with the name of its ROS 2 node as its collection point.
     fn dequeue(&mut self, ros: &RosContext, may_wait: bool) -> Option<Sample> {
         let is_ros = ros_topic(&self.bus_topic.name).is_some();
-        if is_ros && may_wait && self.should_wait_for(ros) {
+        if may_wait && (self.awaits_writer() || (is_ros && self.should_wait_for(ros))) {
             return None;
         }
 
@@ -275,10 +284,29 @@ impl TopicRecorder {
         Some(sample)
     }
 
+    /// Whether the oldest sample stays in the queue until its writer is discovered.
+    #[inline]
+    fn awaits_writer(&mut self) -> bool {
+        let Some(Sample { info, .. }) = self.waiting.front() else { return false };
+        if self.last_discovered == Some(info.writer) {
+            return false;
+        }
+        if self.writer_classes.contains_key(&info.writer) || self.has_rows() {
+            self.last_discovered = Some(info.writer);
+            return false;
+        }
+        let waited_ns = now_ns().saturating_sub(info.reception_time);
+        (0..DISCOVERY_TIMEOUT_NS).contains(&waited_ns) && self.may_hold_more()
+    }
+
+    fn may_hold_more(&self) -> bool {
+        self.waiting_bytes < MAX_WAITING_BYTES && self.waiting_memory.has_room()
+    }
+
     /// Whether the oldest sample stays in the queue until ROS 2 has told more about it.
     #[inline]
     fn should_wait_for(&self, ros: &RosContext) -> bool {
-        if self.waiting_bytes >= MAX_WAITING_BYTES || !self.waiting_memory.has_room() {
+        if !self.may_hold_more() {
             return false;
         }
         // Without the type a filter would reject the sample for good, so the sample waits as long
@@ -286,7 +314,9 @@ impl TopicRecorder {
         if self.is_type_pending && self.filter.is_set() {
             return true;
         }
-        self.waiting.front().is_some_and(|oldest| ros.expects_details(oldest, self.is_type_pending))
+        let Some(oldest) = self.waiting.front() else { return false };
+        let is_type_pending = self.is_type_pending || self.awaits_version_of(&oldest.info.writer);
+        ros.expects_details(oldest, is_type_pending)
     }
 
     /// Applies the content filter, unless the readers have, and then the rate limit. Returns
@@ -342,7 +372,7 @@ impl TopicRecorder {
         let mut remaining = &batch[..];
         let mut last_seq = None;
         while !remaining.is_empty() {
-            let AppendedPrefix { count, outcome } = match append(self.store_id, remaining) {
+            let AppendedPrefix { count, outcome } = match self.append_first(remaining, append) {
                 Ok(prefix) => prefix,
                 Err(error) => {
                     self.abandoned += remaining.len() as u64;
@@ -359,7 +389,7 @@ impl TopicRecorder {
                 }
             }
             if let Appended::At(seq) = outcome {
-                last_seq = Some(seq);
+                last_seq = last_seq.max(Some(seq));
             }
             remaining = &remaining[count..];
         }
@@ -369,6 +399,29 @@ impl TopicRecorder {
             self.end_batch(seq, last_received);
         }
         Ok(())
+    }
+
+    /// Appends some of the first samples, all of which go the same way.
+    #[inline]
+    fn append_first(
+        &self,
+        samples: &[Sample],
+        append: &mut AppendFn<'_>,
+    ) -> Result<AppendedPrefix, CaptureError> {
+        if self.routes.is_empty() {
+            return append(self.store_id, samples);
+        }
+        let writer = samples[0].info.writer;
+        let count = samples.iter().take_while(|sample| sample.info.writer == writer).count();
+        match self.routes.of(&writer) {
+            Some(WriterRoute::HandedOver) => {
+                Ok(AppendedPrefix { count, outcome: Appended::At(NO_SYNC_NEEDED) })
+            }
+            Some(WriterRoute::Version(version)) => {
+                append(Some(self.routes.versions[version].store_id), &samples[..count])
+            }
+            _ => append(self.store_id, &samples[..count]),
+        }
     }
 
     fn keep_for_late_joiners(&mut self, mut sample: Sample, feed: &TopicFeed<'_>) {
@@ -382,7 +435,11 @@ impl TopicRecorder {
 
     /// Fills in instance and collection point from the payload, where the type is known.
     fn identify(&mut self, sample: &mut Sample) {
-        if let Some(key_reader) = &self.key_reader
+        let key_reader = match self.routes.version_of(&sample.info.writer) {
+            Some(version) => &self.routes.versions[version].key_reader,
+            None => &self.key_reader,
+        };
+        if let Some(key_reader) = key_reader
             && self.instances.identify(key_reader, sample).is_err()
         {
             self.stats.malformed += 1;

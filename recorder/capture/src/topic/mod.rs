@@ -3,6 +3,7 @@
 //! This file has the state, and each submodule one part of the work:
 //!
 //! - `registration` keeps the topic's type and its writers' QoS up to date in the store;
+//! - `versions` follows writers that have another version of the type, or need no recording;
 //! - `readers` creates the readers that the topic's writers need;
 //! - `handover` replaces them when the recorder moves to another participant;
 //! - `drain` moves samples from those readers into the recording;
@@ -18,11 +19,13 @@ mod filter;
 mod handover;
 mod readers;
 mod registration;
+mod versions;
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 use tidewire_bus::latency::{Stage, Stopwatch};
+use tidewire_bus::origin::RecordingMark;
 use tidewire_bus::qos_class::QosClass;
 use tidewire_bus::{EndpointInfo, Participant, RawTopic, TopicInfo};
 use tidewire_idl::{Guid, KeyReader, Sample, TypeHandle, TypeSupport};
@@ -46,6 +49,7 @@ pub(crate) use drain::{AppendedPrefix, NO_CUTOFF};
 use filter::ContentFilter;
 use handover::{Delivered, Handover, InterruptedWriters};
 use readers::ClassReader;
+use versions::{OwnRecording, WriterRoutes};
 
 /// Takes a topic's samples from the bus and hands them to the store.
 pub(crate) struct TopicRecorder {
@@ -88,8 +92,12 @@ pub(crate) struct TopicRecorder {
     interrupted_writers: InterruptedWriters,
     /// Every writer that has had a reader so far, with the QoS class of that reader.
     writer_classes: HashMap<Guid, QosClass>,
-    /// Writers whose type has the name of the topic's, and other members. Their samples are
-    /// rejected.
+    /// One of those writers, which spares a look-up for each sample.
+    last_discovered: Option<Guid>,
+    routes: WriterRoutes,
+    own_recording: OwnRecording,
+    /// Writers of a filtered topic whose type has the name of the topic's, and other members. Their
+    /// samples are rejected.
     mismatched_writers: HashSet<Guid>,
     /// Writers that stand for others, such as a bridge's. Their collection point is that of the
     /// original.
@@ -135,6 +143,7 @@ impl TopicRecorder {
         participant: &Participant,
         store: &Store,
     ) -> Result<Self, CaptureError> {
+        let mark = RecordingMark::of_folder(store.dir()).ok().filter(|_| !store.is_replicated());
         let bus_topic = RawTopic {
             name: info.name.clone(),
             type_name: info.type_name.clone(),
@@ -186,6 +195,9 @@ impl TopicRecorder {
             lost_by_former_readers: 0,
             interrupted_writers: InterruptedWriters::default(),
             writer_classes: HashMap::new(),
+            last_discovered: None,
+            routes: WriterRoutes::default(),
+            own_recording: OwnRecording { participant: participant.clone(), mark },
             mismatched_writers: HashSet::new(),
             proxy_writers: HashSet::new(),
             instances: InstanceCache::default(),

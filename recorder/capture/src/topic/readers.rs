@@ -20,6 +20,8 @@ use crate::error::CaptureError;
 /// The reader for one class of writers.
 pub(super) struct ClassReader {
     class: QosClass,
+    /// The version of the type that it announces, if that is not the topic's own.
+    version: Option<usize>,
     pub reader: RawReader,
 }
 
@@ -34,6 +36,7 @@ impl TopicRecorder {
     ) -> Result<(), CaptureError> {
         let profile_qos = profile.map(|profile| profile.reader_qos(&self.bus_topic.name));
         self.stats.writers = writers.len();
+        self.own_recording.participant = participant.clone();
 
         for writer in writers {
             if !self.has_type_name_of(writer) {
@@ -42,12 +45,18 @@ impl TopicRecorder {
             self.note_durability(&writer.qos);
 
             let class = QosClass::of(profile_qos.as_ref().unwrap_or(&writer.qos));
-            if !self.readers.iter().any(|reader| reader.class == class) {
+            // DDS may not match a writer with a reader of another version.
+            let version = match self.routes.chosen_readers.get(&writer.guid) {
+                Some(chosen) => *chosen,
+                None => self.routes.version_of(&writer.guid),
+            };
+            if !self.readers.iter().any(|reader| reader.class == class && reader.version == version)
+            {
                 let qos = profile_qos.clone().unwrap_or_else(|| class.request());
                 let reader = self
-                    .create_reader(&participant.for_readers_of(writers), &qos)
+                    .create_reader(&participant.for_readers_of(writers), &qos, version)
                     .map_err(|source| self.reader_error(source))?;
-                self.readers.push(ClassReader { class: class.clone(), reader });
+                self.readers.push(ClassReader { class: class.clone(), version, reader });
             }
 
             let is_new = self.writer_classes.insert(writer.guid, class).is_none();
@@ -78,9 +87,15 @@ impl TopicRecorder {
         }
     }
 
-    fn create_reader(&self, participant: &Participant, qos: &Qos) -> Result<RawReader, BusError> {
+    fn create_reader(
+        &self,
+        participant: &Participant,
+        qos: &Qos,
+        version: Option<usize>,
+    ) -> Result<RawReader, BusError> {
         let topic = &self.bus_topic;
-        let reader = match (&self.ty, &self.filter) {
+        let ty = version.map(|version| &self.routes.versions[version].ty).or(self.ty.as_ref());
+        let reader = match (ty, &self.filter) {
             (Some(ty), ContentFilter::InReaders { expression }) => {
                 participant.raw_reader_filtered(topic, ty, qos, expression, &[])?
             }
@@ -104,20 +119,33 @@ impl TopicRecorder {
     /// A reader that requests less also matches the writers of stronger classes. To record each
     /// sample once, only the reader of the writer's own class counts.
     pub(super) fn is_reader_for(
-        &self,
+        &mut self,
         readers: &[ClassReader],
         index: usize,
         writer: &Guid,
     ) -> bool {
-        if readers.len() == 1 {
+        let ClassReader { class, version, .. } = &readers[index];
+        if readers.len() == 1 && version.is_none() {
             return true;
         }
-        match self.writer_classes.get(writer) {
-            Some(class) => readers[index].class == *class,
-            // The writer is not discovered yet, so any reader that it matches may have the sample.
-            // The weakest one is certain to have it.
-            None => index == weakest_reader(readers).unwrap_or(0),
+        let known_class = self.writer_classes.get(writer);
+        // A writer that is not discovered yet may have its sample in any reader that it matches. The
+        // weakest one is certain to have it.
+        let own_class =
+            known_class.unwrap_or_else(|| &readers[weakest_reader(readers).unwrap_or(0)].class);
+        if class != own_class {
+            return false;
         }
+
+        let chosen_readers = &mut self.routes.chosen_readers;
+        if let Some(chosen) = chosen_readers.get(writer) {
+            return chosen == version;
+        }
+        if known_class.is_some() && self.routes.version_of(writer).is_none() {
+            return version.is_none();
+        }
+        self.routes.chosen_readers.insert(*writer, *version);
+        true
     }
 
     /// Lets the next [`Self::create_readers`] make new readers, which take over from the present ones.

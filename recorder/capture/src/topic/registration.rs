@@ -13,6 +13,7 @@ use tidewire_idl::{KeyReader, TypeHandle};
 use tidewire_store::{Store, TopicMeta};
 
 use super::TopicRecorder;
+use super::versions::WriterRoute;
 use crate::error::CaptureError;
 use crate::types::has_other_members;
 
@@ -39,14 +40,14 @@ pub(super) fn first_meta(
 }
 
 impl TopicRecorder {
-    /// The registration for the cluster, if it has changed since the last call.
-    pub(crate) fn take_changed_meta(&mut self) -> Option<TopicMeta> {
-        let meta = self.meta.as_ref()?;
-        if self.is_meta_replicated {
-            return None;
+    /// The registrations for the cluster that have changed since the last call.
+    pub(crate) fn take_changed_metas(&mut self) -> Vec<TopicMeta> {
+        let mut changed = Vec::new();
+        if !std::mem::replace(&mut self.is_meta_replicated, true) {
+            changed.extend(self.meta.clone());
         }
-        self.is_meta_replicated = true;
-        Some(meta.clone())
+        changed.append(&mut self.routes.unreplicated);
+        changed
     }
 
     /// Records further samples with this type.
@@ -66,9 +67,10 @@ impl TopicRecorder {
     /// Compares the types that new writers announce with the topic's, since one name may stand for
     /// several types, as `csv::Row` does. Call it before [`Self::create_readers`].
     ///
-    /// A writer that has the topic to itself sets the topic's type. Any other writer whose type has
-    /// different members is *mismatched*: its samples are rejected until the accepted writers have
-    /// left. Returns the last writer that has just become mismatched.
+    /// A writer that has the topic to itself sets the topic's type. Any other writer with another
+    /// type gets a version of its own. If the topic is filtered and the members differ, the writer is
+    /// *mismatched* instead, and its samples are rejected. Returns the last writer that has just
+    /// become mismatched.
     pub(crate) fn check_writer_types<'a>(
         &mut self,
         writers: &'a [EndpointInfo],
@@ -104,7 +106,14 @@ impl TopicRecorder {
             {
                 if may_change_type {
                     self.set_type(ty, store)?;
-                } else if self.ty.as_ref().is_some_and(|current| has_other_members(current, &ty)) {
+                } else if self.lacks_version_of(writer) {
+                    // The versions of a ROS 2 type are told apart by their hashes.
+                    if writer.qos.ros_type_hash().is_none() {
+                        self.set_version(writer, ty, store)?;
+                    }
+                } else if self.filter.is_set()
+                    && self.ty.as_ref().is_some_and(|current| has_other_members(current, &ty))
+                {
                     self.mismatched_writers.insert(writer.guid);
                     mismatched = Some(writer);
                     continue;
@@ -129,13 +138,15 @@ impl TopicRecorder {
         let new_writers: Vec<&EndpointInfo> = writers
             .iter()
             .filter(|writer| self.has_type_name_of(writer) && self.is_new(writer))
+            .filter(|writer| self.route_by_origin(&writer.guid) != Some(WriterRoute::Replayed))
             .collect();
         let Some(meta) = &mut self.meta else { return Ok(()) };
 
         let mut is_changed = false;
         for writer in new_writers {
             is_changed |= meta.add_writer(writer.guid, &writer.qos);
-            if !self.mismatched_writers.contains(&writer.guid) {
+            let has_own_version = self.routes.version_of(&writer.guid).is_some();
+            if !self.mismatched_writers.contains(&writer.guid) && !has_own_version {
                 is_changed |= note_announced_type(meta, writer, participant);
             }
         }

@@ -16,7 +16,7 @@ use tidewire_idl::{Codec, Guid, InstanceState, KeyHash, Sample, SampleInfo};
 use tidewire_log::{Layout, PREFIX_BYTES};
 use tidewire_store::TopicMeta;
 
-use crate::snapshots::{Snapshot, SnapshotState, Trigger};
+use crate::snapshots::{Outline, Snapshot, SnapshotState, Trigger};
 
 /// The digit is the version of the format.
 const MAGIC: &[u8; 8] = b"TWUPLD1\n";
@@ -32,7 +32,7 @@ const SAMPLES_FRAME: Layout = Layout { lengths: 0..=257 << 20, uncounted: 0 };
 const SAMPLE_FIXED_BYTES: usize = 65;
 
 /// Names of topics, types and collection points stay in the receiver's catalog for good.
-const MAX_NAME_BYTES: usize = 4096;
+pub(super) const MAX_NAME_BYTES: usize = 4096;
 
 const MAX_ID_BYTES: usize = 64;
 
@@ -60,6 +60,8 @@ pub(super) struct ChunkHeader {
     /// chunk.
     #[serde(default)]
     pub site: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outline: Option<Outline>,
 }
 
 /// Why bytes are not a chunk.
@@ -86,6 +88,7 @@ impl ChunkHeader {
             index,
             topic,
             site: String::new(),
+            outline: None,
         }
     }
 
@@ -95,6 +98,14 @@ impl ChunkHeader {
         }
         if self.trigger.topic.as_deref().is_some_and(|topic| !is_valid_name(topic)) {
             return Err(ChunkError::Invalid("trigger"));
+        }
+
+        let mut names = self
+            .outline
+            .iter()
+            .flat_map(|outline| outline.absent.iter().chain(outline.gaps.keys()));
+        if names.any(|name| !is_valid_name(name)) {
+            return Err(ChunkError::Invalid("outline"));
         }
 
         let Some(topic) = &self.topic else { return Ok(()) };
@@ -118,21 +129,14 @@ fn is_valid_name(name: &str) -> bool {
 
 impl Chunk {
     pub fn encode(&self) -> Vec<u8> {
-        let header = serde_json::to_vec(&self.header).expect("plain data with string keys");
         let mut out = MAGIC.to_vec();
-        HEADER_FRAME.put(&mut out, |body| body.extend(header));
-        SAMPLES_FRAME.put(&mut out, |body| {
-            for sample in &self.samples {
-                put_sample(body, sample);
-            }
-        });
+        put_frames(&mut out, &self.header, &self.samples);
         out
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, ChunkError> {
-        let rest = bytes.strip_prefix(MAGIC).ok_or(ChunkError::Magic)?;
-        let (header, rest) = split_frame(&HEADER_FRAME, rest)?;
-        let (samples, rest) = split_frame(&SAMPLES_FRAME, rest)?;
+        let mut rest = bytes.strip_prefix(MAGIC).ok_or(ChunkError::Magic)?;
+        let (header, samples) = take_frames(&mut rest)?;
         if !rest.is_empty() {
             return Err(ChunkError::Frame);
         }
@@ -140,19 +144,38 @@ impl Chunk {
     }
 
     /// Parses the contents of the two frames.
-    pub fn from_bodies(header: &[u8], mut body: &[u8]) -> Result<Self, ChunkError> {
+    pub fn from_bodies(header: &[u8], body: &[u8]) -> Result<Self, ChunkError> {
         let header: ChunkHeader = serde_json::from_slice(header)?;
         header.check()?;
         if header.topic.is_none() && !body.is_empty() {
             return Err(ChunkError::Invalid("end"));
         }
 
-        let mut samples = Vec::new();
-        while !body.is_empty() {
-            samples.push(take_sample(&mut body).ok_or(ChunkError::Invalid("list of samples"))?);
-        }
-        Ok(Self { header, samples })
+        Ok(Self { header, samples: parse_samples(body)? })
     }
+}
+
+/// Appends the frame of a header and that of its samples.
+pub(super) fn put_frames(out: &mut Vec<u8>, header: &impl Serialize, samples: &[Sample]) {
+    let header = serde_json::to_vec(header).expect("plain data with string keys");
+    HEADER_FRAME.put(out, |body| body.extend(header));
+    SAMPLES_FRAME.put(out, |body| samples.iter().for_each(|sample| put_sample(body, sample)));
+}
+
+/// Returns the bodies of the next two frames, and moves past them.
+pub(super) fn take_frames<'a>(bytes: &mut &'a [u8]) -> Result<(&'a [u8], &'a [u8]), ChunkError> {
+    let (header, rest) = split_frame(&HEADER_FRAME, bytes)?;
+    let (samples, rest) = split_frame(&SAMPLES_FRAME, rest)?;
+    *bytes = rest;
+    Ok((header, samples))
+}
+
+pub(super) fn parse_samples(mut body: &[u8]) -> Result<Vec<Sample>, ChunkError> {
+    let mut samples = Vec::new();
+    while !body.is_empty() {
+        samples.push(take_sample(&mut body).ok_or(ChunkError::Invalid("list of samples"))?);
+    }
+    Ok(samples)
 }
 
 /// Returns the body of the frame that `bytes` begin with, and what follows it.

@@ -14,11 +14,12 @@ pub enum UploadError {
     #[error("the disk of {} is almost full; uploads continue when it has space", dir.display())]
     DiskFull { dir: PathBuf },
     #[error(
-        "the snapshots in {} are not imported, since a cluster cannot replicate them: upload them to \
-         a recording outside the cluster",
+        "{} belongs to a cluster, whose recorders read the bus: take `hand_over` from the bridge",
         dir.display()
     )]
     Replicated { dir: PathBuf },
+    #[error("no recorder or server takes them into {}: is one running, and is its disk full? For a cluster, leave out `hand_over`", dir.display())]
+    NotTaken { dir: PathBuf },
     #[error(transparent)]
     Store(#[from] StoreError),
 }

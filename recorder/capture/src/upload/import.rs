@@ -13,13 +13,15 @@ use tidewire_bus::origin::{Origin, point_at};
 use tidewire_idl::{InstanceState, KeyReader, Sample, TypeDescriptor};
 use tidewire_log::files::if_exists;
 use tidewire_qos::Qos;
-use tidewire_store::{Store, StoreError, StoreReader, TopicMeta};
+use tidewire_store::replication::restore::Part;
+use tidewire_store::replication::{Change, Samples};
+use tidewire_store::{Store, StoreError, StoreReader, TopicId, TopicMeta};
 
 use super::chunk::{Chunk, ChunkHeader};
 use super::duplicates::StoredSamples;
 use super::error::UploadError;
-use super::inbox;
-use crate::snapshots::{Snapshot, Upload, list};
+use super::{inbox, requests};
+use crate::snapshots::{ListedSnapshot, Snapshot, Upload, list};
 
 /// Collection points that the list names for one upload. They are needed only for points without
 /// their site's name.
@@ -33,7 +35,7 @@ const MAX_LISTED_POINTS: usize = 256;
 /// crossed a bridge live.
 ///
 /// # Errors
-/// The store refuses writes now, or belongs to a cluster. The remaining chunks stay for the next
+/// The store refuses writes now. The remaining chunks stay for the next
 /// call.
 pub fn import(store: &Store) -> Result<usize, UploadError> {
     import_files(store, &inbox::delivered(store.dir())?, &|| false)
@@ -47,9 +49,6 @@ pub(super) fn import_files(
 ) -> Result<usize, UploadError> {
     if files.is_empty() {
         return Ok(0);
-    }
-    if store.is_replicated() {
-        return Err(UploadError::Replicated { dir: inbox::folder(store.dir()) });
     }
 
     let mut reader = store.reader_without_peers()?;
@@ -87,6 +86,9 @@ fn store_samples(
     }
 
     let meta = local_topic(store, remote, &header.site, samples);
+    if let Some(log) = store.replicated_log() {
+        log.commit_change(Change::Topic { meta: Box::new(meta.clone()) })?;
+    }
     let topic = store.register_topic(&meta)?;
 
     // The search for duplicates needs a sync, since a reader sees only what is on disk.
@@ -95,18 +97,12 @@ fn store_samples(
     rename_points(reader, &meta, &header.site, samples);
     let mut stored = StoredSamples::read(reader, &meta.name, samples)?;
 
-    let mut appended = 0;
-    for sample in samples.iter() {
-        if stored.claim(sample) {
-            continue;
-        }
-        match store.append(topic, sample) {
-            Ok(_) => appended += 1,
-            Err(error @ StoreError::TooLarge { .. }) => {
-                tracing::warn!(%error, site = header.site, "an uploaded sample is not recorded");
-            }
-            Err(error) => return Err(error),
-        }
+    let new: Vec<&Sample> = samples.iter().filter(|sample| !stored.claim(sample)).collect();
+    store.note_arrival(&meta.name, samples);
+    if store.is_replicated() {
+        replicate(store, topic, &new)?;
+    } else {
+        append(store, topic, &new)?;
     }
     store.sync()?;
 
@@ -116,10 +112,34 @@ fn store_samples(
         index = header.index,
         topic = meta.name,
         samples = samples.len(),
-        appended,
+        appended = new.len(),
         "imported a chunk"
     );
     Ok(())
+}
+
+fn append(store: &Store, topic: TopicId, samples: &[&Sample]) -> Result<(), StoreError> {
+    for sample in samples {
+        match store.append(topic, sample) {
+            Err(error @ StoreError::TooLarge { .. }) => {
+                tracing::warn!(%error, point = &*sample.info.point, "an uploaded sample is not recorded");
+            }
+            appended => drop(appended?),
+        }
+    }
+    Ok(())
+}
+
+/// Old samples enter a cluster as those of a backup do: each group skips the ones that it has.
+fn replicate(store: &Store, topic: TopicId, samples: &[&Sample]) -> Result<(), StoreError> {
+    let mut encoded = Samples::default();
+    for sample in samples {
+        encoded.add(store, topic, sample)?;
+    }
+    if encoded.is_empty() {
+        return Ok(());
+    }
+    store.restore_part(Part::Samples(encoded.into_bytes().into()))
 }
 
 /// The description of an uploaded topic in this recording. It extends what the recording knows of
@@ -128,7 +148,10 @@ fn local_topic(store: &Store, remote: &TopicMeta, site: &str, samples: &[Sample]
     let mut meta = store.with_known_offers(TopicMeta {
         keyed: remote.keyed,
         // Registered without its type, the topic would lose the columns that it has here.
-        descriptor: remote.descriptor.clone().or_else(|| known_type(store, remote)),
+        descriptor: remote
+            .descriptor
+            .clone()
+            .or_else(|| known_type(store, &remote.name, &remote.type_name)),
         ..TopicMeta::raw(&*remote.name, &*remote.type_name)
     });
 
@@ -150,12 +173,12 @@ fn local_topic(store: &Store, remote: &TopicMeta, site: &str, samples: &[Sample]
 }
 
 /// The latest definition that this recording has for the type of an uploaded topic.
-fn known_type(store: &Store, remote: &TopicMeta) -> Option<TypeDescriptor> {
+pub(super) fn known_type(store: &Store, topic: &str, type_name: &str) -> Option<TypeDescriptor> {
     let topics = store.topics_from(0);
     topics
         .iter()
         .rev()
-        .filter(|known| known.name == remote.name && known.type_name == remote.type_name)
+        .filter(|known| known.name == topic && known.type_name == type_name)
         .find_map(|known| known.descriptor.clone())
 }
 
@@ -205,13 +228,18 @@ fn key_point(key_reader: &KeyReader, Sample { info, payload }: &Sample) -> Optio
 }
 
 /// Adds a chunk to its snapshot's line, unless it is counted there already.
-fn update_list(dir: &Path, snapshots: &mut Vec<Snapshot>, chunk: &Chunk) -> Result<(), StoreError> {
+fn update_list(
+    dir: &Path,
+    snapshots: &mut Vec<ListedSnapshot>,
+    chunk: &Chunk,
+) -> Result<(), UploadError> {
     let header = &chunk.header;
     let snapshot = find_or_add_snapshot(snapshots, header);
     let upload = snapshot.upload.get_or_insert_default();
     let is_new_chunk = upload.receive(header.index);
     if !is_new_chunk {
-        return Ok(());
+        // A crash may have come between the last line and the end of the request.
+        return if snapshot.is_complete() { requests::note_answer(dir, snapshot) } else { Ok(()) };
     }
 
     for sample in &chunk.samples {
@@ -228,24 +256,26 @@ fn update_list(dir: &Path, snapshots: &mut Vec<Snapshot>, chunk: &Chunk) -> Resu
         None => upload.last_chunk = Some(header.index),
     }
 
+    snapshot.outline.clone_from(&header.outline);
     list::put(dir, snapshot)?;
     if snapshot.is_complete() {
         let samples = snapshot.samples();
         tracing::info!(site = header.site, id = header.id, samples, "imported a snapshot");
+        requests::note_answer(dir, snapshot)?;
     }
     Ok(())
 }
 
 fn find_or_add_snapshot<'a>(
-    snapshots: &'a mut Vec<Snapshot>,
+    snapshots: &'a mut Vec<ListedSnapshot>,
     header: &ChunkHeader,
-) -> &'a mut Snapshot {
+) -> &'a mut ListedSnapshot {
     let listed = snapshots
         .iter()
         .rposition(|snapshot| snapshot.id == header.id && snapshot.site() == Some(&*header.site));
     let position = listed.unwrap_or(snapshots.len());
     if listed.is_none() {
-        snapshots.push(empty_snapshot(header));
+        snapshots.push(empty_snapshot(header).into());
     }
     &mut snapshots[position]
 }

@@ -1,18 +1,21 @@
-//! The thread with which a recorder or a server imports the snapshots that other sites upload.
+//! The thread with which a recorder or a server imports the snapshots that other sites upload, and
+//! the live samples that a bridge hands over.
 //!
 //! A bridge leaves their chunks as files in the recording's folder, since only the recorder may
 //! write to the store. An import waits for the disk, so it does not run on the thread that reads
 //! the bus.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tidewire_store::Store;
 
 use super::error::UploadError;
+use super::hand_over::{self, HandOverImporter};
 use super::import::import_files;
 use super::inbox;
 
@@ -55,20 +58,45 @@ impl Drop for UploadImporter {
     }
 }
 
+/// Each chunk waits for one interval after it is listed. Samples that crossed the bridge live before
+/// it must be in the store to be recognised as duplicates.
+struct ListedChunks {
+    files: Result<Vec<PathBuf>, UploadError>,
+    listed_at: Instant,
+}
+
+impl ListedChunks {
+    fn list(store: &Store) -> Self {
+        Self { files: inbox::delivered(store.dir()), listed_at: Instant::now() }
+    }
+}
+
 fn run(store: &Store, stopped: &Receiver<()>, error_sender: &Sender<UploadError>) {
-    let should_stop = || stopped.try_recv() == Err(TryRecvError::Disconnected);
     let mut is_failing = false;
+    let mut hand_over = HandOverImporter::default();
+    let mut chunks = ListedChunks::list(store);
     loop {
-        // The files are listed before the sleep, so each chunk waits for one interval. Samples that
-        // crossed the bridge live before it must be in the store to be recognised as duplicates.
-        let files = inbox::delivered(store.dir());
-        if stopped.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+        let pause = if hand_over.is_active() { hand_over::POLL_INTERVAL } else { POLL_INTERVAL };
+        if stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
             return;
         }
-        let imported = files.and_then(|files| import_files(store, &files, &should_stop));
+        let mut imported = hand_over.import(store);
+        if chunks.listed_at.elapsed() >= POLL_INTERVAL {
+            // Live samples wait meanwhile, so the rest of many chunks is left for the next turn.
+            let deadline = hand_over.is_active().then(|| Instant::now() + POLL_INTERVAL);
+            let should_stop = || {
+                stopped.try_recv() == Err(TryRecvError::Disconnected)
+                    || deadline.is_some_and(|deadline| Instant::now() > deadline)
+            };
+            let stored = chunks.files.and_then(|files| import_files(store, &files, &should_stop));
+            imported = imported.and(stored.map(drop));
+            chunks = ListedChunks::list(store);
+        } else if imported.is_ok() {
+            continue;
+        }
 
         match imported {
-            Ok(_) => is_failing = false,
+            Ok(()) => is_failing = false,
             // Only the first of a series of failures is reported.
             Err(_) if is_failing => {}
             Err(error) => {

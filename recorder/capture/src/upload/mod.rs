@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Each step hands a chunk on before it forgets it, so a crash repeats chunks and loses none.
-//! [`import()`] stores each sample once.
+//! [`import()`] stores each sample once. The office can also make requests for any range, and
+//! its bridge can hand over the live samples through the same folder.
 //!
 //! ```
 //! use tidewire_capture::upload::{Outbox, deliver, import};
@@ -23,18 +24,30 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod allowance;
 mod chunk;
 mod duplicates;
 mod error;
+#[doc(hidden)]
+pub mod fleet;
 pub mod fuzzing;
+mod hand_over;
 mod import;
 mod importer;
 mod inbox;
 mod outbox;
+mod received;
+#[doc(hidden)]
+pub mod requests;
 mod topic_stream;
 
+pub use allowance::UploadLimits;
 pub use error::UploadError;
+#[doc(hidden)]
+pub use hand_over::HandOver;
 pub use import::import;
 pub use importer::UploadImporter;
 pub use inbox::deliver;
 pub use outbox::Outbox;
+#[doc(hidden)]
+pub use received::{ReceivedSamples, ReceivedTopic};

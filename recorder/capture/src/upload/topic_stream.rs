@@ -4,17 +4,17 @@
 //! source and reception times in the snapshot's description. Their order is the same after a
 //! restart, so an upload can resume at a [`StreamPosition`].
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tidewire_idl::{Guid, Sample};
-use tidewire_store::{Merged, StoreError, StoreReader, TopicMeta};
+use tidewire_idl::{Guid, Sample, SampleInfo};
+use tidewire_store::{Merged, Order, StoreError, StoreReader, TopicMeta};
 use tidewire_text::unhex;
 
 use super::chunk::encoded_len;
 use super::error::is_permanent;
-use crate::snapshots::{Snapshot, TimeSpan, TopicExtent};
+use crate::snapshots::{ListedSnapshot, TimeSpan, TopicExtent};
 
 /// A chunk takes no further sample that would make it larger.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -44,11 +44,36 @@ struct TypedSample {
     sample: Sample,
 }
 
+/// Leaves out what a ring has between an old latched state and the start of a range.
+struct RangeStart {
+    order: Order,
+    start_ns: i64,
+    latched: HashMap<Guid, u64>,
+}
+
+impl RangeStart {
+    fn of(snapshot: &ListedSnapshot) -> Option<Self> {
+        let latched = snapshot.latched.as_ref()?.iter();
+        Some(Self {
+            // A request names source times.
+            order: if snapshot.is_range { Order::Reception } else { Order::default() },
+            start_ns: snapshot.start_ns,
+            latched: latched.filter_map(|(hex, state)| Some((parse_guid(hex)?, *state))).collect(),
+        })
+    }
+
+    fn admits(&self, info: &SampleInfo) -> bool {
+        self.order.time(info) >= self.start_ns
+            || self.latched.get(&info.writer).is_some_and(|state| info.sequence >= *state)
+    }
+}
+
 pub(super) struct TopicStream {
     samples: Merged,
     /// The reception times of the snapshot's samples. Source times alone do not tell snapshots
     /// apart, since writers choose them freely.
     reception: TimeSpan,
+    range_start: Option<RangeStart>,
     /// Writers that stand for those of other sites. Their samples are not uploaded.
     bridged_writers: HashSet<Guid>,
     /// A sample that was read and put back, for example since it did not fit into the last chunk.
@@ -61,7 +86,7 @@ impl TopicStream {
     /// they became rows of a table.
     pub fn open(
         reader: &StoreReader,
-        snapshot: &Snapshot,
+        snapshot: &ListedSnapshot,
         topic: &str,
         extent: &TopicExtent,
         position: Option<StreamPosition>,
@@ -79,6 +104,7 @@ impl TopicStream {
         let mut stream = Self {
             samples,
             reception: extent.reception,
+            range_start: RangeStart::of(snapshot),
             bridged_writers,
             lookahead: None,
             position,
@@ -144,6 +170,7 @@ impl TopicStream {
                 Err(error) => return Err(error),
             };
             if self.reception.contains(sample.info.reception_time)
+                && self.range_start.as_ref().is_none_or(|start| start.admits(&sample.info))
                 && !self.bridged_writers.contains(&sample.info.writer)
                 && let Some(meta) = self.samples.last_type()
             {

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use serde_json::Value;
-use tidewire_capture::snapshots::{Snapshot, SnapshotState};
+use tidewire_capture::snapshots::{ListedSnapshot, SnapshotState};
 
 use crate::base::output;
 
@@ -42,7 +42,7 @@ pub fn buffered(details: &Value) -> Option<String> {
 }
 
 /// A line for each snapshot.
-pub fn table(snapshots: &[Snapshot]) -> String {
+pub fn table(snapshots: &[ListedSnapshot]) -> String {
     let rows = snapshots.iter().map(|snapshot| {
         let seconds = snapshot.end_ns.saturating_sub(snapshot.start_ns) as f64 / 1e9;
         vec![
@@ -64,8 +64,10 @@ pub fn table(snapshots: &[Snapshot]) -> String {
     output::table(&headers, rows)
 }
 
-fn state(snapshot: &Snapshot) -> &'static str {
-    if !snapshot.is_complete() {
+fn state(snapshot: &ListedSnapshot) -> &'static str {
+    if snapshot.left_out().is_some() {
+        "left out"
+    } else if !snapshot.is_complete() {
         "uploading"
     } else if snapshot.state == SnapshotState::Interrupted {
         "interrupted"

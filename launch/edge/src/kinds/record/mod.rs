@@ -169,6 +169,7 @@ impl Params {
     fn check_values<D: Database>(&self) -> anyhow::Result<()> {
         D::check(self)?;
         self.snapshots.options()?;
+        self.snapshots.bytes_per_day()?;
         // These options take several values, so they swallow a topic that follows them.
         let mut types = self.topic_types.iter().chain(&self.exclude_topic_types);
         if let Some(topic) = types.find(|name| name.starts_with('/')) {
@@ -190,12 +191,12 @@ impl Params {
                 "the recorders of a cluster cannot serve late readers: run `tidewire record --durable` beside them, with another folder"
             );
         }
-        if is_clustered && self.snapshots.are_enabled() {
+        if is_clustered && self.snapshots.leave_samples_out() {
             bail!(
                 "the recorders of a cluster cannot buffer samples for snapshots: take snapshots with another recorder"
             );
         }
-        if self.durable && self.snapshots.are_enabled() {
+        if self.durable && self.snapshots.leave_samples_out() {
             bail!(
                 "a durability service must write every sample: take snapshots with another recorder"
             );
@@ -215,7 +216,11 @@ impl Params {
         })
     }
 
-    fn start_options(&self, profile: Option<Profile>, counts: &Counts) -> StartOptions {
+    fn start_options(
+        &self,
+        profile: Option<Profile>,
+        counts: &Counts,
+    ) -> anyhow::Result<StartOptions> {
         let mut options = StartOptions::default();
         options.profile = profile;
         options.never_block.clone_from(&self.never_block);
@@ -223,7 +228,8 @@ impl Params {
         options.exclude_topic_types.clone_from(&self.exclude_topic_types);
         options.pause = counts.pause().clone();
         options.snapshot_after = self.snapshots.after();
-        options
+        options.max_bytes_per_day = self.snapshots.bytes_per_day()?;
+        Ok(options)
     }
 
     fn drain_timeout(&self) -> Duration {
@@ -280,12 +286,12 @@ fn record<D: Database>(
         stats: &recorder_stats,
     })?;
 
-    let takes_snapshots = capture.snapshot.is_some();
+    let takes_snapshots = params.snapshots.leave_samples_out();
     let snapshot_signal = SnapshotSignal::default();
     if takes_snapshots {
         snapshot_signal.listen(stop)?;
     }
-    let start_options = params.start_options(profile, counts);
+    let start_options = params.start_options(profile, counts)?;
     let store = database.store().clone();
     let recorder =
         Recorder::start_with_options(&participant, store, capture, types, start_options)?;

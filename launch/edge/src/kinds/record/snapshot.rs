@@ -34,6 +34,9 @@ params::declare! {
         #[arg(long, value_name = "TIME", value_parser = time::seconds)]
         #[serde(deserialize_with = "seconds")]
         pub snapshot_after: Option<f64> => optional(ParamType::Duration),
+        /// Write all topics all the time, but at most about this much a day, by recording heavy ones at a lower rate: 20GB. Snapshots are then ranges of the recording
+        #[arg(long, value_name = "SIZE", conflicts_with = "use_sim_time")]
+        pub max_per_day: Option<String> => optional(Text),
     }
 }
 
@@ -60,6 +63,16 @@ impl Snapshots {
             max_bytes,
             on: self.snapshot_on.clone(),
         }))
+    }
+
+    /// The bytes of a day, if the recording is a ring.
+    pub fn bytes_per_day(&self) -> Result<Option<u64>, SizeError> {
+        Ok(self.max_per_day.clone().map(Size::try_from).transpose()?.map(Size::bytes))
+    }
+
+    /// Whether the recorder leaves samples out, as a buffer and a ring both do.
+    pub fn leave_samples_out(&self) -> bool {
+        self.are_enabled() || self.max_per_day.is_some()
     }
 
     /// How long a snapshot goes on after its last trigger.

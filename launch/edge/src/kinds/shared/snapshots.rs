@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use tidewire_capture::snapshots::{self, Snapshot, SnapshotState};
+use tidewire_capture::snapshots::{self, ListedSnapshot, Snapshot, SnapshotState};
 use tidewire_store::StoreError;
 
 use crate::base::output;
@@ -18,13 +18,16 @@ pub fn of_incident(
     dir: &Path,
     point: &str,
     times: &RangeInclusive<i64>,
-) -> Result<Vec<Snapshot>, StoreError> {
-    let finished = snapshots::finished(dir)?;
-    Ok(snapshots::around(&finished, point, times).into_iter().cloned().collect())
+) -> Result<Vec<ListedSnapshot>, StoreError> {
+    let mut listed = snapshots::finished_as_listed(dir)?;
+    let plain: Vec<Snapshot> = listed.iter().map(|listed| Snapshot::clone(listed)).collect();
+    let found = snapshots::around(&plain, point, times);
+    listed.retain(|listed| found.contains(&&**listed));
+    Ok(listed)
 }
 
 /// A snapshot of the recording in `dir` as JSON.
-pub fn object(snapshot: &Snapshot, dir: &Path) -> Value {
+pub fn object(snapshot: &ListedSnapshot, dir: &Path) -> Value {
     let topics = snapshot.topics.iter().map(|(topic, extent)| {
         json!({ "topic": topic, "samples": extent.samples, "bytes": extent.bytes })
     });
@@ -39,6 +42,7 @@ pub fn object(snapshot: &Snapshot, dir: &Path) -> Value {
         "site": snapshot.site(),
         "complete": snapshot.is_complete(),
         "interrupted": snapshot.state == SnapshotState::Interrupted,
+        "left_out": snapshot.left_out(),
         "command": view_command(snapshot, dir),
     })
 }

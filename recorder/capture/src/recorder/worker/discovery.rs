@@ -16,7 +16,7 @@ use crate::error::CaptureError;
 use crate::options::matches_any;
 use crate::rate::Throttle;
 use crate::receipts::ReceiptSender;
-use crate::ros::Described;
+use crate::ros::{Described, Descriptions};
 use crate::rows;
 use crate::topic::TopicRecorder;
 use crate::types::TypeLookup;
@@ -37,7 +37,7 @@ enum TopicProblem {
     },
     #[error(
         "topic \"{topic}\": {participant} writes {type_name} with other members than the topic's \
-         first writer, and is not recorded: give it a topic of its own"
+         first writer, and is not recorded: a filter needs one type, so leave it out"
     )]
     OtherMembers { topic: String, participant: String, type_name: String },
     #[error(
@@ -95,6 +95,9 @@ impl RecorderWorker {
             rows::remove_duplicate_writers(&mut info);
             if let Some(snapshot_buffer) = &mut self.snapshot_buffer {
                 snapshot_buffer.note_writers(&info.writers);
+            }
+            if let Some(ring) = &mut self.ring {
+                ring.triggers.note_writers(&info.writers);
             }
             if let Some(index) = self.find_or_start_topic(&info) {
                 self.update_topic(index, &info);
@@ -160,6 +163,8 @@ impl RecorderWorker {
         let index = self.topics.len();
         if let Some(snapshot_buffer) = &mut self.snapshot_buffer {
             snapshot_buffer.add_topic(index, &info.name, &info.type_name);
+        } else if let Some(ring) = &mut self.ring {
+            ring.triggers.add_topic(index, &info.name, &info.type_name);
         } else if topic.keeps_every_row() {
             self.start_receipts(&mut topic);
         }
@@ -185,16 +190,17 @@ impl RecorderWorker {
 
     /// Adapts a recorded topic to what discovery shows now. A problem in one step skips no other.
     fn update_topic(&mut self, index: usize, info: &TopicInfo) {
-        let mut problems = self.update_writers(index, info);
+        let mut problems = Vec::from_iter(self.tell_versions_apart(index, info).err());
+        problems.extend(self.update_writers(index, info));
         match self.apply_description(index, info) {
             Ok(()) => self.warn_if_untyped(index, info),
             Err(problem) => problems.push(problem),
         }
 
-        if let Some(cluster_feed) = &mut self.cluster_feed
-            && let Some(meta) = self.topics[index].take_changed_meta()
-        {
-            cluster_feed.register_topic(meta);
+        if let Some(cluster_feed) = &mut self.cluster_feed {
+            for meta in self.topics[index].take_changed_metas() {
+                cluster_feed.register_topic(meta);
+            }
         }
 
         for problem in problems {
@@ -228,6 +234,38 @@ impl RecorderWorker {
 
         topic.address_receipts(&info.writers, store);
         problems
+    }
+
+    /// If the writers of a ROS 2 topic announce different hashes of its type, gives each the version
+    /// that its node describes.
+    fn tell_versions_apart(&mut self, index: usize, info: &TopicInfo) -> Result<(), TopicProblem> {
+        let topic = &mut self.topics[index];
+        let usual_hash = Descriptions::hash_of(info);
+        let mut hashes = info.writers.iter().filter_map(|writer| writer.qos.ros_type_hash());
+        let has_versions = usual_hash.is_some() && hashes.any(|hash| Some(hash) != usual_hash);
+
+        for writer in &info.writers {
+            let is_due = has_versions || topic.awaits_version_of(&writer.guid);
+            if !is_due || writer.qos.ros_type_hash().is_none() || !topic.lacks_version_of(writer) {
+                continue;
+            }
+            let alone = TopicInfo {
+                name: info.name.clone(),
+                type_name: writer.type_name.clone(),
+                keyed: info.keyed,
+                writers: vec![writer.clone()],
+                readers: Vec::new(),
+            };
+            match self.ros.describe_type(&alone, topic.ty.as_ref(), &self.participant) {
+                Described::Type(ty) => topic
+                    .set_version(writer, ty, &self.store)
+                    .map_err(|error| TopicProblem::registration(info, error))?,
+                described => {
+                    topic.await_version(writer.guid, matches!(described, Described::Pending))
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Gives a topic of ROS 2 the type that its node has described.

@@ -27,7 +27,7 @@ use super::shared::RecorderState;
 use crate::cluster_feed::ClusterFeed;
 use crate::durable::DurabilityThread;
 use crate::error::CaptureError;
-use crate::options::{CaptureOptions, StartOptions};
+use crate::options::{CaptureOptions, SnapshotOptions, StartOptions};
 use crate::pause::PauseSwitch;
 use crate::receipts::ReceiptSender;
 use crate::ros::RosContext;
@@ -35,6 +35,8 @@ use crate::rows::RowBuffer;
 use crate::selection::TopicSelection;
 use crate::snapshots::buffer::SnapshotBuffer;
 use crate::snapshots::lister::SnapshotLister;
+use crate::snapshots::range::RangeLister;
+use crate::snapshots::ring::Ring;
 use crate::topic::TopicRecorder;
 use crate::types::TypeResolver;
 use crate::upload::UploadImporter;
@@ -86,6 +88,9 @@ pub(super) struct RecorderWorker {
     /// Only a recorder in snapshot mode has one.
     snapshot_buffer: Option<SnapshotBuffer>,
     snapshot_lister: SnapshotLister,
+    /// A recorder with a daily budget has these in place of the buffer.
+    ring: Option<Ring>,
+    range_lister: Option<RangeLister>,
     /// Stores the snapshots that other sites upload.
     importer: UploadImporter,
     /// The problems and warnings that were already logged.
@@ -112,6 +117,7 @@ impl RecorderWorker {
             never_block,
             topic_types,
             exclude_topic_types,
+            max_bytes_per_day,
             pause,
         } = start_options;
 
@@ -129,8 +135,16 @@ impl RecorderWorker {
             }
             None => None,
         };
-        let snapshot_buffer =
-            options.snapshot.clone().map(|snapshot| SnapshotBuffer::new(snapshot, snapshot_after));
+        let (mut snapshot_buffer, mut ring, mut range_lister) = (None, None, None);
+        if let Some(bytes_per_day) = max_bytes_per_day {
+            // Without snapshots, nothing would ever need the samples that are left out.
+            let no_snapshots = || SnapshotOptions { max_bytes: 0, ..SnapshotOptions::default() };
+            let snapshots = options.snapshot.clone().unwrap_or_else(no_snapshots);
+            ring = Some(Ring::new(snapshots, snapshot_after, bytes_per_day));
+            range_lister = Some(RangeLister::start(store.clone()).map_err(CaptureError::Thread)?);
+        } else if let Some(snapshots) = options.snapshot.clone() {
+            snapshot_buffer = Some(SnapshotBuffer::new(snapshots, snapshot_after));
+        }
 
         Ok(Self {
             ros: RosContext::new(participant, options.use_sim_time)?,
@@ -152,6 +166,8 @@ impl RecorderWorker {
             row_buffer: RowBuffer::default(),
             receipts: None,
             snapshot_buffer,
+            ring,
+            range_lister,
             snapshot_lister: SnapshotLister::default(),
             synced_seq: 0,
             bytes_on_disk: 0,
@@ -263,6 +279,7 @@ impl RecorderWorker {
             || self.durability.is_some()
             || self.receipts.is_some()
             || self.snapshot_buffer.as_ref().is_some_and(SnapshotBuffer::is_busy)
+            || self.ring.as_ref().is_some_and(Ring::is_busy)
             || self.snapshot_lister.is_waiting()
             || self.topics.iter().any(TopicRecorder::holds_samples)
     }
@@ -315,7 +332,7 @@ impl RecorderWorker {
 
     fn report_import_error(&mut self) {
         if let Some(error) = self.importer.take_error() {
-            self.report(format!("cannot import uploaded snapshots: {error}"));
+            self.report(format!("cannot import what other sites have sent: {error}"));
         }
     }
 
@@ -329,9 +346,14 @@ impl RecorderWorker {
         if let Some(snapshot_buffer) = &mut self.snapshot_buffer {
             snapshot_buffer.trim(now_ns());
         }
+        if let Some(ring) = &mut self.ring {
+            ring.trim(now_ns());
+        }
+        self.count_listed_ranges();
 
         let mut stats = self.shared.stats.lock();
-        stats.snapshot = self.snapshot_buffer.as_ref().map(SnapshotBuffer::stats);
+        let of_ring = self.ring.as_ref().map(Ring::stats);
+        stats.snapshot = of_ring.or(self.snapshot_buffer.as_ref().map(SnapshotBuffer::stats));
         stats.topics.clear();
         let mut skipped = BTreeMap::new();
         for topic in &mut self.topics {
@@ -364,6 +386,9 @@ impl RecorderWorker {
     fn close(mut self) -> Result<(), CaptureError> {
         let synced = self.store.sync();
         self.list_snapshots();
+        if let Some(range_lister) = &mut self.range_lister {
+            range_lister.finish();
+        }
 
         let synced_seq = match &synced {
             Ok(seq) => *seq,

@@ -12,7 +12,8 @@ use tidewire_bus::now_ns;
 use super::RecorderWorker;
 use super::persist::persist;
 use crate::error::CaptureError;
-use crate::snapshots::buffer::BufferedSample;
+use crate::snapshots::buffer::{BufferedSample, SnapshotBuffer};
+use crate::snapshots::range::RangeLister;
 use crate::topic::{Appended, NO_SYNC_NEEDED};
 
 /// How much of a snapshot is written before the bus is polled again.
@@ -23,7 +24,7 @@ impl RecorderWorker {
     /// Starts a snapshot if one is triggered, and writes its next piece. Returns whether there was
     /// something to write.
     pub(super) fn advance_snapshot(&mut self) -> Result<bool, CaptureError> {
-        let Some(buffer) = &mut self.snapshot_buffer else { return Ok(false) };
+        let Some(buffer) = &mut self.snapshot_buffer else { return self.advance_ring(false) };
         if self.shared.is_snapshot_requested.swap(false, Ordering::AcqRel) {
             buffer.request();
         }
@@ -57,7 +58,42 @@ impl RecorderWorker {
             buffer.begin_shutdown();
         }
         while self.advance_snapshot()? {}
-        Ok(())
+        self.advance_ring(true).map(drop)
+    }
+
+    /// Does for a ring what [`Self::advance_snapshot`] does for a buffer.
+    fn advance_ring(&mut self, is_ending: bool) -> Result<bool, CaptureError> {
+        let Some(ring) = &mut self.ring else { return Ok(false) };
+        if self.shared.is_snapshot_requested.swap(false, Ordering::AcqRel) {
+            ring.request();
+        }
+        if !ring.is_busy() {
+            return Ok(false);
+        }
+
+        let has_written = self.write_snapshot_piece()?;
+        let changed = self.ring.as_mut().map(|ring| ring.take_changed(is_ending));
+        for snapshot in changed.unwrap_or_default() {
+            // The seconds around a trigger do not wait for the sync interval.
+            self.write_rows()?;
+            self.store.sync_soon();
+            if let Some(range_lister) = &self.range_lister {
+                range_lister.add(snapshot);
+            }
+        }
+        Ok(has_written)
+    }
+
+    pub(super) fn count_listed_ranges(&mut self) {
+        while let Some(listed) = self.range_lister.as_ref().and_then(RangeLister::take_finished) {
+            match (listed, &mut self.ring) {
+                (Ok(snapshot), Some(ring)) => ring.note_listed(&snapshot),
+                (Ok(_), None) => {}
+                (Err(error), _) => {
+                    self.report(format!("a snapshot is not listed in full: {error}"))
+                }
+            }
+        }
     }
 
     /// Writes the lines of the list that no longer wait for a sync of the store.
@@ -69,16 +105,18 @@ impl RecorderWorker {
 
     /// Returns whether there was something to write.
     fn write_snapshot_piece(&mut self) -> Result<bool, CaptureError> {
-        let Some(buffer) = &mut self.snapshot_buffer else { return Ok(false) };
         let mut samples = 0;
         let mut bytes = 0;
 
         // While the snapshot exceeds its memory limit, the piece goes on and the bus has to wait.
-        while (samples < SAMPLES_PER_PIECE && bytes < BYTES_PER_PIECE) || buffer.is_backlogged() {
-            let Some(BufferedSample { topic, store_id, sample, .. }) = buffer.pop_unwritten()
-            else {
-                break;
+        while (samples < SAMPLES_PER_PIECE && bytes < BYTES_PER_PIECE)
+            || self.snapshot_buffer.as_ref().is_some_and(SnapshotBuffer::is_backlogged)
+        {
+            let next = match &mut self.ring {
+                Some(ring) => ring.pop_unwritten(),
+                None => self.snapshot_buffer.as_mut().and_then(SnapshotBuffer::pop_unwritten),
             };
+            let Some(BufferedSample { topic, store_id, sample, .. }) = next else { break };
             samples += 1;
             bytes += sample.payload.len();
 

@@ -2,7 +2,7 @@
 //!
 //! A sample takes the first of these ways that applies:
 //!
-//! 1. In snapshot mode it goes to the snapshot buffer.
+//! 1. In snapshot mode it goes to the snapshot buffer. A ring holds back what exceeds its budget.
 //! 2. In a cluster it goes to the cluster feed, which replicates it.
 //! 3. If its topic has an ID in the store, it is appended at once.
 //! 4. Otherwise it is line protocol. It waits in the row buffer, and becomes a row of a table.
@@ -53,6 +53,13 @@ impl RecorderWorker {
         // Only the store takes several samples at once. The buffers take one in each call.
         let mut append = |store_id: Option<TopicId>, samples: &[Sample]| {
             let first = &samples[0];
+            let mut samples = samples;
+            if let Some(ring) = &mut self.ring {
+                if !ring.admits(index, store_id, first, is_durable) {
+                    return Ok(AppendedPrefix { count: 1, outcome: Appended::Later });
+                }
+                samples = &samples[..1];
+            }
             let outcome = if let Some(snapshot_buffer) = &mut self.snapshot_buffer {
                 snapshot_buffer.add(BufferedSample {
                     topic: index,
