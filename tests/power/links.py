@@ -2,7 +2,7 @@
 
 import json
 import time
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from pathlib import Path
 
 from programs import MQTT_PORT, Process, Programs, Publisher, Server, Word, until
@@ -24,6 +24,13 @@ def start_robot(programs: Programs, folder: Path) -> Process:
 def start_office(programs: Programs, folder: Path) -> Process:
     words: list[Word] = ["--domain", OFFICE_DOMAIN, "--durable", folder / "office-log", "--listen", ENDPOINT, "--receive", "*"]
     return programs.start("bridge", "--site", "office", *words, "--record", folder / "recording")
+
+
+def start_fleet_office(programs: Programs, folder: Path) -> list[Process]:
+    """The recorder and the bridge of `init fleet`."""
+    recorder = programs.start("record", "--domain", OFFICE_DOMAIN, "-d", folder / "recording")
+    words: list[Word] = ["--domain", OFFICE_DOMAIN, "--durable", folder / "office-log", "--listen", ENDPOINT, "--receive", "*"]
+    return [recorder, programs.start("bridge", "--site", "office", *words, "--upload-to", folder / "recording", "--hand-over")]
 
 
 def start_subscriber(programs: Programs, recording: Path) -> Server:
@@ -49,18 +56,28 @@ def check_exactly_once(trial: Trial, recording: Path, expected: Collection[int])
     yield from trial.verify(recording, "at the end")
 
 
-def office(trial: Trial) -> Complaints:
-    """The office's recording has each sample exactly once."""
+def cut_office(trial: Trial, start: Callable[[Programs, Path], list[Process]]) -> Complaints:
     programs, folder = trial.programs, trial.disk.path
     start_robot(programs, programs.folder)
-    bridge = start_office(programs, folder)
+    processes = start(programs, folder)
     publisher = Publisher(programs, "sensor", rate=200, domain=ROBOT_DOMAIN)
     for _ in range(trial.wanted_cuts):
         time.sleep(trial.dice.uniform(0.2, 4))
-        assert bridge.is_alive(), bridge.output()
-        trial.cut(bridge)
-        bridge = start_office(programs, folder)
+        for process in processes:
+            assert process.is_alive(), process.output()
+        trial.cut(*processes)
+        processes = start(programs, folder)
     yield from check_exactly_once(trial, folder / "recording", range(publisher.stop()))
+
+
+def office(trial: Trial) -> Complaints:
+    """The recording of the office's bridge has each sample exactly once."""
+    return cut_office(trial, lambda programs, folder: [start_office(programs, folder)])
+
+
+def hand_over(trial: Trial) -> Complaints:
+    """So has a recording to whose recorder the bridge hands the samples over."""
+    return cut_office(trial, start_fleet_office)
 
 
 def robot(trial: Trial) -> Complaints:
@@ -106,4 +123,4 @@ def mqtt(trial: Trial) -> Complaints:
     yield from check_exactly_once(trial, recording, range(sent))
 
 
-SCENARIOS: dict[str, Scenario] = {"office": office, "robot": robot, "mqtt": mqtt}
+SCENARIOS: dict[str, Scenario] = {"office": office, "hand-over": hand_over, "robot": robot, "mqtt": mqtt}

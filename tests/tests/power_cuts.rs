@@ -30,7 +30,7 @@ fn the_first_flush_and_the_outputs_of_commands_survive() {
 
 #[test]
 fn an_office_records_each_sample_once() {
-    run("office --fs ext4 --cache pages --each 2");
+    run("office hand-over --fs ext4 --cache pages --each 2");
 }
 
 #[test]

@@ -50,7 +50,7 @@ macro_rules! with_both_logs {
 with_both_logs!(
     each_writer_keeps_its_qos_its_history_and_its_point,
     a_hub_passes_only_what_is_named_and_addresses_each_robot,
-    of_two_bridges_with_one_name_the_newer_has_the_link,
+    of_two_bridges_with_one_name_the_first_keeps_the_link,
     an_expired_sample_is_recorded_and_never_published,
     a_topic_on_demand_crosses_only_while_it_has_a_reader,
     equal_key_points_of_two_sites_are_told_apart,
@@ -304,34 +304,40 @@ fn a_hub_passes_only_what_is_named_and_addresses_each_robot(log: &str) {
     assert!(robots.iter().all(|robot| robot.proxies("rt/battery").is_empty()));
 }
 
-fn of_two_bridges_with_one_name_the_newer_has_the_link(log: &str) {
+fn of_two_bridges_with_one_name_the_first_keeps_the_link(log: &str) {
     let port = free_port();
     let qos = Qos::reliable();
     let office = Site::started("office", &format!("{log} --allow command ready {}", listen(port)));
     let ready = office.reader("ready", &Qos::event());
     let commands = office.writer("command", &qos);
 
-    // A robot has the link once its greeting has reached the office.
     let start_robot = |number| {
-        let robot = Site::started("robot", &format!("{log} {}", connect(port)));
+        // Its warnings come with its output.
+        let mut program = Command::new("sh");
+        program.args(["-c", r#"exec "$0" "$@" 2>&1"#]).arg(binary());
+        let mut robot = Site::new("robot");
+        robot.start(program, &format!("{log} {}", connect(port)));
         let greeter = robot.writer("ready", &Qos::event());
         write(&greeter, number);
-        while number_of(&take(&ready)) != number {}
-        robot.await_proxies("command", 1);
         let wheels = robot.reader("command", &qos);
         (robot, wheels, greeter)
     };
-    let (_older, older_wheels, _older_greeter) = start_robot(1);
-    let (mut newer, newer_wheels, _newer_greeter) = start_robot(2);
+    // A robot has the link once its greeting has reached the office.
+    let (mut first, first_wheels, _first_greeter) = start_robot(1);
+    assert_eq!(number_of(&take(&ready)), 1);
+    first.await_proxies("command", 1);
+    let (second, second_wheels, _second_greeter) = start_robot(2);
+    second.bridge.as_ref().unwrap().line_where(TIMEOUT, |line| line.contains("is in use"));
 
     write(&commands, 3);
-    assert_eq!(take_exactly(&newer_wheels, 1), [sent_by("office/driver", 3)]);
-    assert_eq!(take_exactly(&older_wheels, 0), []);
+    assert_eq!(take_exactly(&first_wheels, 1), [sent_by("office/driver", 3)]);
+    assert_eq!(take_exactly(&second_wheels, 0), []);
+    assert_eq!(take_exactly(&ready, 0), []);
 
-    newer.stop();
-    wait_for("the older one has the link again", || {
+    first.bridge = None;
+    wait_for("the second one gets the link", || {
         write(&commands, 4);
-        older_wheels.recv_timeout(Duration::from_millis(200)).unwrap()
+        second_wheels.recv_timeout(Duration::from_millis(200)).unwrap()
     });
 }
 

@@ -701,6 +701,38 @@ fn only_sites_with_a_certificate_of_the_authority_are_joined() {
     check_tls_mistakes_are_explained(&keys, port);
 }
 
+#[test]
+fn an_admitted_site_joins_only_with_the_certificate_of_its_name() {
+    let keys = tempfile::tempdir().unwrap();
+    make_certificate(keys.path(), "ca", None);
+    for name in ["office", "mine", "lab"] {
+        make_certificate(keys.path(), name, Some("ca"));
+    }
+    let port = free_port();
+    let key_dir = text(keys.path());
+    let start = |site, holder: &str, side: &str| {
+        let files = format!(
+            "--tls-ca {key_dir}/ca.pem --tls-cert {key_dir}/{holder}.pem \
+             --tls-key {key_dir}/{holder}.key"
+        );
+        Site::started(site, &format!("{side} tls/127.0.0.1:{port} {files}"))
+    };
+    let office = start("office", "office", "--admit mine lab --listen");
+    let reader = office.reader("level");
+
+    let impostor = start("mine", "lab", "--connect");
+    let forged = impostor.writer("level", &Qos::reliable());
+    write(&forged, [1], TINY);
+    until("the office says so", || {
+        office.status()["troubles"].to_string().contains("not admitted")
+    });
+
+    let mine = start("mine", "mine", "--connect");
+    let genuine = mine.writer("level", &Qos::reliable());
+    write(&genuine, [2], TINY);
+    assert_eq!(take_exactly(&reader, 1), [2]);
+}
+
 /// The office listens on `port`.
 fn check_tls_mistakes_are_explained(keys: &tempfile::TempDir, port: u16) {
     let key_dir = text(keys.path());

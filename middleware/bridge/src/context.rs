@@ -8,16 +8,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
+use serde_json::Value;
+use tidewire_bus::origin::RecordingMark;
 
 use crate::log::feed::Feed;
 use crate::log::peer::{REVISION, Subscription};
 use crate::log::position::ConsumerPosition;
 use crate::log::store::LogStore;
 use crate::points::PointNames;
+use crate::signal::Listeners;
 use crate::{BridgeOptions, Error, Options, Routes};
 
 pub struct BridgeContext {
@@ -34,6 +37,8 @@ pub struct BridgeContext {
     pub errors: Mutex<BTreeMap<&'static str, String>>,
     /// Samples of plain zenoh programs that were not valid.
     pub refused: AtomicU64,
+    /// Whether each site that joins has proved its name.
+    pub binds_names: AtomicBool,
     has_ended: AtomicBool,
     /// Nothing is ever sent. The channel closes with the end, which threads can select.
     pub ended: Receiver<()>,
@@ -41,14 +46,16 @@ pub struct BridgeContext {
 }
 
 /// What reads the logs at this site beside the bus.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct LocalConsumers {
     pub has_recording: bool,
+    /// Set if a recorder writes the recording, to which the bridge only hands what it receives.
+    pub handed_to: Option<RecordingMark>,
     pub has_inbox: bool,
 }
 
 /// The state of the link to a site.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct LinkState {
     /// Whether the site has accepted a session, so that samples can go there.
     pub is_joined: bool,
@@ -58,11 +65,13 @@ pub struct LinkState {
     pub is_unanswered: bool,
     /// Why the last session failed, until samples arrive again.
     pub error: Option<String>,
-    /// Which start of the site's bridge this is.
+    /// Which start of the site's bridge this is. It is empty while none has the link.
     pub run: String,
-    /// Earlier ones that seem alive, oldest first. They were killed just now, or have been given
-    /// the same site name.
-    pub displaced_runs: Vec<String>,
+    /// When the site last acknowledged a message.
+    pub acknowledged_at: Option<Instant>,
+    /// Later ones, which are refused. They have been given the same site name, or the end of the
+    /// first has not been noticed yet.
+    pub twin_runs: Vec<String>,
     /// The time of a round trip in seconds, or 0 until it is measured.
     pub round_trip: f64,
     /// The bytes sent to the site, including packet headers.
@@ -70,6 +79,13 @@ pub struct LinkState {
     pub sent_samples: u64,
     /// The site's backlog for this one, in samples.
     pub to_come: u64,
+    /// What this site's inbox wants from that site, and whether a note has yet to tell it.
+    pub own_requests: Vec<Value>,
+    pub is_note_due: bool,
+    /// What that site wants from this site's outbox.
+    pub its_requests: Vec<Value>,
+    /// Wakes the link's sender.
+    pub sender: Arc<Listeners>,
 }
 
 /// Counts the rounds in which all logs are synced. A receiver notes the round that will cover a
@@ -78,6 +94,8 @@ pub struct LinkState {
 struct SyncRounds {
     begun: AtomicU64,
     done: AtomicU64,
+    /// The last round of which the recording has everything.
+    recorded: AtomicU64,
 }
 
 impl BridgeContext {
@@ -106,6 +124,7 @@ impl BridgeContext {
             positions: Mutex::default(),
             errors: Mutex::default(),
             refused: AtomicU64::new(0),
+            binds_names: AtomicBool::new(false),
             has_ended: AtomicBool::new(false),
         })
     }
@@ -123,7 +142,7 @@ impl BridgeContext {
     pub fn end(&self) {
         self.has_ended.store(true, Ordering::Release);
         *self.end_sender.lock() = None;
-        self.store.events.raise();
+        self.store.senders.raise();
         for feed in self.store.feeds() {
             feed.events.raise();
         }
@@ -148,10 +167,33 @@ impl BridgeContext {
         round
     }
 
-    /// Whether what was appended before a round of [`SyncRounds`] is as safe as this log can make
-    /// it.
+    /// Whether what was appended before a round of [`SyncRounds`] is as safe as this site can make
+    /// it. If samples are handed over, that is only so once the recording has them.
     pub fn is_synced(&self, round: u64) -> bool {
-        self.store.is_in_memory() || self.syncs.done.load(Ordering::SeqCst) >= round
+        let SyncRounds { done, recorded, .. } = &self.syncs;
+        let safe = if self.consumers.handed_to.is_some() { recorded } else { done };
+        self.store.is_in_memory() || safe.load(Ordering::SeqCst) >= round
+    }
+
+    pub fn synced_round(&self) -> u64 {
+        self.syncs.done.load(Ordering::SeqCst)
+    }
+
+    pub fn note_recorded(&self, round: u64) {
+        self.syncs.recorded.store(round, Ordering::SeqCst);
+    }
+
+    /// Whether the recording takes a feed. A recorder reads this site's own topics from the bus.
+    pub fn records(&self, feed: &Feed) -> bool {
+        let is_on_bus = feed.is_own && self.consumers.handed_to.is_some();
+        self.consumers.has_recording && !feed.is_upload() && !is_on_bus
+    }
+
+    /// The only site that may get a feed, if that is so. A hub has such feeds for each site, and
+    /// asking every site about all of them would cost the square of their number.
+    pub fn addressee(&self, feed: &Feed) -> Option<String> {
+        let may_be_namespaced = feed.is_own && !feed.is_upload();
+        may_be_namespaced.then(|| self.routes.addressee(&feed.meta.topic.name))?
     }
 
     pub fn is_joined(&self, site: &str) -> bool {

@@ -62,6 +62,13 @@ pub struct Options {
     /// Patterns of this site's topics whose writers are never slowed down. What the bridge cannot
     /// keep then counts as lost.
     pub never_block: Vec<String>,
+    /// If this is not empty, only these sites may join, each with a certificate of its name.
+    pub admit: Vec<String>,
+    /// The folder of the credentials that this site has issued. Once it has one, only their holders
+    /// may join, over TLS.
+    pub authority: Option<PathBuf>,
+    /// The file of this site's own credential. While it exists, the links use TLS.
+    pub credential: Option<PathBuf>,
 }
 
 impl Options {
@@ -85,6 +92,9 @@ impl Options {
             on_demand: Vec::new(),
             namespaced: Vec::new(),
             never_block: Vec::new(),
+            admit: Vec::new(),
+            authority: None,
+            credential: None,
         }
     }
 
@@ -104,7 +114,7 @@ impl Options {
     /// [`Error::Option`] says what to write instead.
     pub fn check(&self) -> Result<(), Error> {
         let invalid = |what: String| Err(Error::Option(what));
-        if let Some(site) = self.sites.iter().find(|site| !is_site(site)) {
+        if let Some(site) = self.sites.iter().chain(&self.admit).find(|site| !is_site(site)) {
             return Err(crate::BridgeError::Site(site.clone()).into());
         }
         if let Some((topic, rate)) = self.rate.iter().find(|(_, rate)| !VALID_RATES.contains(rate))

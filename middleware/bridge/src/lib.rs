@@ -36,6 +36,7 @@
 //! assert!(!options.filter().unwrap().passes("vibration"));
 //! ```
 
+mod access;
 #[doc(hidden)]
 pub mod bare;
 mod bus;
@@ -62,11 +63,15 @@ mod trim;
 mod upload;
 pub mod wire;
 
+#[doc(hidden)]
+pub use access::{AdmittedSite, CredentialFolder};
 pub use bus::backfill::Past;
 pub use bus::is_bridge;
 pub use error::{BridgeError, Error, Failure};
 pub use forwarding::Options;
 pub use log::topic::Topic;
+#[doc(hidden)]
+pub use options::is_site;
 pub use options::{BridgeOptions, Mode};
 pub use record::Recording;
 pub use run::{Hooks, run_with};

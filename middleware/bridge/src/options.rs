@@ -165,7 +165,7 @@ impl BridgeOptions {
 }
 
 /// Whether a name can stand in zenoh's keys and in the names of files.
-pub(crate) fn is_site(name: &str) -> bool {
+pub fn is_site(name: &str) -> bool {
     (1..=MAX_SITE_BYTES).contains(&name.len()) && name.chars().all(is_site_character)
 }
 

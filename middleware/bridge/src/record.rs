@@ -41,6 +41,10 @@ pub trait Recording: Send {
     /// # Errors
     /// They cannot be stored now, and are passed again.
     fn sync(&mut self) -> Result<(), Failure>;
+
+    /// Says that the samples since the last sync are passed again, since their round has failed.
+    #[doc(hidden)]
+    fn abort(&mut self) {}
 }
 
 /// Reads one feed for the recording.
@@ -51,19 +55,50 @@ struct RecordingCursor {
     may_repeat: bool,
 }
 
+/// How far the logs had been synced at some time. Sites are acknowledged when the recording has come
+/// as far, so that one site's backlog does not hold up the others for as long as it lasts.
+struct Goal {
+    synced_round: u64,
+    indexes: Vec<(String, u64)>,
+}
+
+impl Goal {
+    fn present(context: &BridgeContext) -> Self {
+        // The round is read first, so that the indexes have at least what it has synced.
+        let synced_round = context.synced_round();
+        let feeds = context.store.feeds().into_iter().filter(|feed| context.records(feed));
+        let indexes = feeds.map(|feed| (feed.key.clone(), feed.log.first_unsynced())).collect();
+        Self { synced_round, indexes }
+    }
+
+    fn is_reached(&self, context: &BridgeContext) -> bool {
+        let recorded = context.store.recorded.lock();
+        self.indexes.iter().all(|(feed, index)| recorded.get(feed).unwrap_or(&0) >= index)
+    }
+}
+
 /// Runs until the bridge has ended and the recording has everything.
 pub fn run(context: &BridgeContext, recording: &mut dyn Recording) {
     let mut cursors = HashMap::new();
+    let mut unreached_goal = None;
     loop {
         // The flag is read first, so that a whole round follows the end.
         let has_ended = context.has_ended();
+        let goal = unreached_goal.take().unwrap_or_else(|| Goal::present(context));
         let outcome = record_round(context, recording, &mut cursors);
+        if matches!(outcome, Ok(false)) || goal.is_reached(context) {
+            context.note_recorded(goal.synced_round);
+        } else {
+            unreached_goal = Some(goal);
+        }
+
         let pause = match context.report(ACTIVITY, outcome) {
             Some(has_more) if has_more => continue,
             Some(_) => IDLE_POLL,
             None => {
                 // The failed round is repeated from the saved indexes.
                 cursors.clear();
+                recording.abort();
                 RETRY_DELAY
             }
         };
@@ -84,7 +119,7 @@ fn record_round(
     let saved_indexes = context.store.recorded.lock().clone();
     let mut indexes = saved_indexes.clone();
     let mut has_more = false;
-    for feed in context.store.feeds().iter().filter(|feed| !feed.is_upload()) {
+    for feed in context.store.feeds().iter().filter(|feed| context.records(feed)) {
         let was_recorded = feed.is_recorded.swap(true, Ordering::Relaxed);
         if !was_recorded {
             // Its first entries have not asked for a sync.

@@ -4,7 +4,7 @@
 //! `/battery` of `robot1` arrives as `/robot1/battery`, and `/robot1/cmd_vel` goes to that site
 //! alone, as `/cmd_vel`. On the bus, the topics of ROS 2 have `rt` before these names.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use parking_lot::RwLock;
 use tidewire_bus::origin::{in_namespace, out_of_namespace};
@@ -27,6 +27,8 @@ pub struct Routes {
     named_namespaced: Filter,
     /// The sites whose names are namespaces. None is ever removed, so their number shows a change.
     sites: RwLock<BTreeSet<String>>,
+    /// The same sites, by how the names of topics in their namespace begin.
+    sites_by_prefix: RwLock<HashMap<String, Vec<String>>>,
 }
 
 /// The topics of one direction.
@@ -69,6 +71,7 @@ impl Routes {
             inwards: DirectionPatterns::new(bridge, &options.receive)?,
             namespaced: Filter::new(&options.namespaced, &[])?,
             sites: RwLock::default(),
+            sites_by_prefix: RwLock::default(),
         })
     }
 
@@ -126,10 +129,13 @@ impl Routes {
             return;
         }
 
+        let mut sites_by_prefix = self.sites_by_prefix.write();
+        sites_by_prefix.entry(in_namespace(site, "")).or_default().push(site.to_owned());
+        let in_ros = sites_by_prefix.entry(in_namespace(site, "rt/")).or_default();
+        in_ros.push(site.to_owned());
+
         // Names are adapted to the rules of ROS 2, so `agv-1` and `agv_1` become the same.
-        let namespace = |site: &str| in_namespace(site, "rt/");
-        let is_twin = |other: &&String| *other != site && namespace(other) == namespace(site);
-        if let Some(twin) = sites.iter().find(is_twin) {
+        if let [twin, _, ..] = &in_ros[..] {
             tracing::warn!(
                 "the sites {site:?} and {twin:?} have the same namespace in ROS 2, so neither can be addressed: rename one"
             );
@@ -144,14 +150,10 @@ impl Routes {
     /// The name under which a site gets a local topic. It is `None` for a topic in the namespace of
     /// another site.
     pub fn name_for(&self, site: &str, topic: &str) -> Option<String> {
-        let addressed_to =
-            |site: &str| out_of_namespace(site, topic).filter(|name| self.namespaced.passes(name));
-        let is_for_another =
-            self.sites.read().iter().any(|other| other != site && addressed_to(other).is_some());
-        if is_for_another {
+        if self.belongs_to_another(site, topic) {
             return None;
         }
-        if let Some(name) = addressed_to(site) {
+        if let Some(name) = self.name_at(site, topic) {
             return Some(name);
         }
 
@@ -160,6 +162,29 @@ impl Routes {
         let is_for_unknown_site =
             without_namespace(topic).is_some_and(|name| self.named_namespaced.passes(&name));
         (!is_for_unknown_site).then(|| topic.to_owned())
+    }
+
+    /// Whether a topic is in the namespace of a known site other than `site`.
+    pub fn belongs_to_another(&self, site: &str, topic: &str) -> bool {
+        self.find_owner(topic, |owner| owner != site).is_some()
+    }
+
+    /// A known site in whose namespace a local topic is. No other site gets that topic.
+    pub fn addressee(&self, topic: &str) -> Option<String> {
+        self.find_owner(topic, |_| true)
+    }
+
+    fn find_owner(&self, topic: &str, is_sought: impl Fn(&str) -> bool) -> Option<String> {
+        let slashes_before = usize::from(ros_topic(topic).is_some());
+        let (slash, _) = topic.match_indices('/').nth(slashes_before)?;
+        let sites_by_prefix = self.sites_by_prefix.read();
+        let mut owners = sites_by_prefix.get(&topic[..=slash])?.iter();
+        owners.find(|owner| is_sought(owner) && self.name_at(owner, topic).is_some()).cloned()
+    }
+
+    /// What a topic in the namespace of a site is called there.
+    fn name_at(&self, site: &str, topic: &str) -> Option<String> {
+        out_of_namespace(site, topic).filter(|name| self.namespaced.passes(name))
     }
 
     /// The options of a local topic. One in a site's namespace also has those of its name at that

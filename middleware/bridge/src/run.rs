@@ -9,9 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use tidewire_bus::origin::RecordingMark;
 use tidewire_bus::{DiscoveryTimer, Waker};
 use tidewire_idl::TypeRegistry;
 
+use crate::access::Access;
 use crate::bus::Bus;
 use crate::bus::intake::Intake;
 use crate::bus::outlets::Outlets;
@@ -22,8 +24,7 @@ use crate::signal::Signal;
 use crate::status::collect::StatusCollector;
 use crate::status::file::StatusFile;
 use crate::{
-    BridgeOptions, Error, Inbox, Mode, Options, Outbox, Past, Recording, Status, record, trim,
-    upload,
+    BridgeOptions, Error, Inbox, Options, Outbox, Past, Recording, Status, record, trim, upload,
 };
 
 /// How often the logs are trimmed and the status is taken.
@@ -47,12 +48,20 @@ const FLAG_POLL: Duration = Duration::from_millis(100);
 /// The longest sleep of the main loop, after which it notices a failed disk.
 const IDLE_SLEEP: Duration = Duration::from_secs(2);
 
+/// How often the credentials are read again. A revoked one is out after this time.
+const ACCESS_POLL: Duration = Duration::from_millis(500);
+
 /// The optional collaborators of a bridge.
 #[derive(Default)]
 #[non_exhaustive]
 pub struct Hooks<'a> {
     /// Records all samples that cross, in both directions.
     pub recording: Option<&'a mut dyn Recording>,
+    /// Says that `recording` only hands samples over to the recorder of this folder. It then gets
+    /// those of other sites alone, and they are acknowledged when it has synced them. It needs a log
+    /// on disk.
+    #[doc(hidden)]
+    pub handed_to: Option<RecordingMark>,
     /// Supplies the samples that were written here while the bridge was not running. It needs a log
     /// on disk.
     pub past: Option<&'a mut dyn Past>,
@@ -134,10 +143,13 @@ fn run_once(
     observe: Observer<'_>,
     ready: impl FnOnce(),
 ) -> Result<Ending, Error> {
-    let Hooks { recording, past, outbox, inbox, wake_on_stop, .. } = hooks;
+    let Hooks { recording, handed_to, past, outbox, inbox, wake_on_stop, .. } = hooks;
     let mut past = past.as_deref_mut().map(|past| past as &mut dyn Past);
-    let consumers =
-        LocalConsumers { has_recording: recording.is_some(), has_inbox: inbox.is_some() };
+    let consumers = LocalConsumers {
+        has_recording: recording.is_some(),
+        handed_to: handed_to.clone(),
+        has_inbox: inbox.is_some(),
+    };
     let context = Arc::new(BridgeContext::open(bridge, options, consumers)?);
     let mut main = MainLoop::start(&context, bridge, types, &mut past, stop)?;
     if let Some(wake_on_stop) = wake_on_stop {
@@ -151,7 +163,7 @@ fn run_once(
         let context = &context;
         let syncer = scope.spawn(|| sync_until_closed(context));
         scope.spawn(|| Reviewer::default().run(context, &closing, observe));
-        if let Some(recording) = recording {
+        if let Some(recording) = recording.as_mut() {
             scope.spawn(move || record::run(context, &mut **recording));
         }
         if let Some(outbox) = outbox {
@@ -176,6 +188,14 @@ fn run_once(
     });
 
     let closed = main.close();
+    // A sample that has arrived since the last sync may be on the bus by now, where a recorder
+    // counts it as handed over.
+    if let Some(recording) = recording
+        && outcome.is_ok()
+        && context.sync().is_ok()
+    {
+        record::run(&context, &mut **recording);
+    }
     trim::count_lost_at_stop(&context);
     Reviewer::default().review(&context, observe);
 
@@ -193,7 +213,10 @@ fn check(bridge: &BridgeOptions, options: &Options, hooks: &Hooks<'_>) -> Result
         return Err(Error::Option(what));
     }
 
-    let needs_disk = hooks.past.is_some() || hooks.outbox.is_some() || hooks.inbox.is_some();
+    let needs_disk = hooks.past.is_some()
+        || hooks.handed_to.is_some()
+        || hooks.outbox.is_some()
+        || hooks.inbox.is_some();
     if needs_disk && options.log_dir().is_none() {
         return Err(Error::Option("backfills and uploads need a log on disk".to_owned()));
     }
@@ -207,7 +230,11 @@ struct MainLoop {
     intake: Intake,
     outlets: Outlets,
     connecting: Connecting,
-    mode: Mode,
+    bridge: BridgeOptions,
+    access: Access,
+    access_read_at: Instant,
+    /// The office's session for whose silence this bridge has last connected anew.
+    retried_peer: Option<String>,
     /// `None` until a client has reached its router.
     transport: Option<Transport>,
     longest_sleep: Duration,
@@ -221,14 +248,21 @@ impl MainLoop {
         past: &mut Option<&mut dyn Past>,
         stop: &AtomicBool,
     ) -> Result<Self, Error> {
-        let config = bridge.zenoh()?;
+        let access = Access::current(&context.store)?;
+        access.warn_if_open(&context.store.options);
+        let config = access.zenoh(bridge)?;
         let mut intake = Intake::new(context)?;
         if let Some(past) = past {
             // This first pass fills most of the gap. `run` makes a second one for the rest.
             intake.backfill(*past, stop)?;
             intake.is_backfilling = true;
         }
-        let bus = Arc::new(Bus::join(bridge, types, &context.routes)?);
+        let bus = Arc::new(Bus::join(
+            bridge,
+            types,
+            &context.routes,
+            context.consumers.handed_to.clone(),
+        )?);
         intake.remember_participants(&bus)?;
         context.store.wake_on_new_feed(bus.participant.waker());
 
@@ -244,7 +278,10 @@ impl MainLoop {
             intake,
             outlets,
             connecting,
-            mode: bridge.mode,
+            bridge: bridge.clone(),
+            access,
+            access_read_at: Instant::now(),
+            retried_peer: None,
             transport: None,
             longest_sleep: FLAG_POLL,
         };
@@ -261,8 +298,59 @@ impl MainLoop {
         if self.transport.is_none()
             && let Some(session) = self.connecting.poll(Duration::ZERO)?
         {
-            self.transport = Some(Transport::open(&self.context, session, self.mode)?);
+            self.context.binds_names.store(self.access.binds_names(), Ordering::Relaxed);
+            let uses_credentials = self.access != Access::Open;
+            let transport =
+                Transport::open(&self.context, session, self.bridge.mode, uses_credentials)?;
+            self.transport = Some(transport);
         }
+        Ok(())
+    }
+
+    /// Replaces the zenoh session if a credential was issued, revoked or installed, since a session
+    /// cannot change its rules. The links then resume as after a short outage.
+    fn follow_access(&mut self) -> Result<(), Error> {
+        if self.access_read_at.elapsed() < ACCESS_POLL {
+            return Ok(());
+        }
+        self.access_read_at = Instant::now();
+        let change = Access::current(&self.context.store).and_then(|access| {
+            if access == self.access {
+                return Ok(None);
+            }
+            // A credential that was deleted must not leave the link unprotected unnoticed.
+            if access == Access::Open {
+                return Err(Error::Option(
+                    "they are gone: restart the bridge to do without".into(),
+                ));
+            }
+            Ok(Some((access.zenoh(&self.bridge)?, access)))
+        });
+        let activity = "changed credentials are not in use";
+        let Some(change) = self.context.report(activity, change) else { return Ok(()) };
+        let Some((config, access)) = change else { return self.retry_deaf_office() };
+
+        tracing::info!("the credentials have changed, so the links are opened anew");
+        self.access = access;
+        self.reopen(config)
+    }
+
+    /// A connection that is made just as the office replaces its session can stay open and carry
+    /// nothing. That looks like a refusal, so a member tries each session of the office twice.
+    fn retry_deaf_office(&mut self) -> Result<(), Error> {
+        let deaf_peer = self.transport.as_ref().and_then(Transport::deaf_peer);
+        let is_member = matches!(self.access, Access::Member { .. });
+        if !is_member || deaf_peer.is_none() || deaf_peer == self.retried_peer {
+            return Ok(());
+        }
+        self.retried_peer = deaf_peer;
+        tracing::info!("the office does not answer, so the link is opened anew");
+        self.reopen(self.access.zenoh(&self.bridge)?)
+    }
+
+    fn reopen(&mut self, config: zenoh::Config) -> Result<(), Error> {
+        self.transport.take().map_or(Ok(()), Transport::close)?;
+        self.connecting = Connecting::start(&self.bridge, config)?;
         Ok(())
     }
 
@@ -292,6 +380,7 @@ impl MainLoop {
                 self.intake.is_backfilling = stop.load(Ordering::Relaxed);
             }
 
+            self.follow_access()?;
             self.connect()?;
             if discovery.poll(&self.bus.participant) {
                 let topics = self.bus.participant.topics();
@@ -319,6 +408,8 @@ impl MainLoop {
 
     fn time_to_sleep(&self) -> Duration {
         let idle = if self.transport.is_some() { self.longest_sleep } else { FLAG_POLL };
+        let may_revoke = self.context.store.options.authority.is_some();
+        let idle = if may_revoke { idle.min(ACCESS_POLL) } else { idle };
         self.intake.poll_interval().unwrap_or(idle)
     }
 

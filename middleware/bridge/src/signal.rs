@@ -1,6 +1,7 @@
 //! Two ways for a thread of the bridge to wait: by polling a condition, or for a [`Signal`] that
 //! another thread raises.
 
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
@@ -37,5 +38,24 @@ impl Signal {
         if *count == seen {
             self.changed.wait_for(&mut count, timeout);
         }
+    }
+}
+
+/// The signals of those threads that one kind of event concerns. A hub has a sender for each site,
+/// and waking all for the news of one would make its cost grow with the square of their number.
+#[derive(Default)]
+pub struct Listeners(Mutex<Vec<Weak<Signal>>>);
+
+impl Listeners {
+    /// The signal is raised until it is dropped. Adding it again changes nothing.
+    pub fn add(&self, signal: &Arc<Signal>) {
+        let signal = Arc::downgrade(signal);
+        let mut signals = self.0.lock();
+        signals.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&signal));
+        signals.push(signal);
+    }
+
+    pub fn raise(&self) {
+        self.0.lock().iter().filter_map(Weak::upgrade).for_each(|signal| signal.raise());
     }
 }

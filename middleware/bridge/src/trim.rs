@@ -9,7 +9,7 @@
 //! In memory each feed has a limit of its own. On disk all feeds share one, and whole segment files
 //! are evicted.
 
-use std::ops::Range;
+use std::ops::{Bound, Range};
 
 use tidewire_bus::now_ns;
 
@@ -103,8 +103,12 @@ pub fn make_space(context: &BridgeContext, feed: &Feed) -> bool {
 ///
 /// The backlog of an outage does not count, or live samples would wait for it.
 fn first_awaited(context: &BridgeContext, feed: &Feed) -> u64 {
+    // IMPORTANT: what has yet to be handed over is never evicted. Its site would be told later that
+    // the recording has it.
+    let is_handed_over = context.consumers.handed_to.is_some() && context.records(feed);
+    let first_unrecorded = if is_handed_over { first_unrecorded(context, feed) } else { u64::MAX };
     if !feed.is_reliable() || feed.is_live_only() || feed.rule.never_block {
-        return u64::MAX;
+        return first_unrecorded;
     }
 
     // A consumer at this site that fails is not merely slow.
@@ -112,7 +116,11 @@ fn first_awaited(context: &BridgeContext, feed: &Feed) -> u64 {
         Some(position) if position.error.lock().is_none() => position.index(),
         _ => u64::MAX,
     };
-    first_unpublished.min(feed.first_unconfirmed_live())
+    first_unpublished.min(feed.first_unconfirmed_live()).min(first_unrecorded)
+}
+
+fn first_unrecorded(context: &BridgeContext, feed: &Feed) -> u64 {
+    context.store.recorded.lock().get(&feed.key).copied().unwrap_or(0)
 }
 
 fn make_space_in_memory(context: &BridgeContext, feed: &Feed, log: &MemoryLog) -> bool {
@@ -251,9 +259,8 @@ fn consumer_backlogs(
     indexes: Range<u64>,
 ) -> Vec<ConsumerBacklog> {
     let mut backlogs = Vec::new();
-    if context.consumers.has_recording && !feed.is_upload() {
-        let recorded = context.store.recorded.lock().get(&feed.key).copied().unwrap_or(0);
-        backlogs.push(ConsumerBacklog::from_position(recorded, &indexes));
+    if context.records(feed) {
+        backlogs.push(ConsumerBacklog::from_position(first_unrecorded(context, feed), &indexes));
     }
     if context.consumes(feed) {
         backlogs.push(ConsumerBacklog::from_position(context.consumed_until(feed), &indexes));
@@ -284,7 +291,9 @@ fn site_backlogs(
 ) -> Vec<ConsumerBacklog> {
     let store = &context.store;
     let mut backlogs = Vec::new();
-    for (site, peer) in store.peers.lock().iter_mut() {
+    let addressee = context.addressee(feed);
+    let bound = addressee.as_ref().map_or(Bound::Unbounded, Bound::Included);
+    for (site, peer) in store.peers.lock().range_mut::<String, _>((bound, bound)) {
         if !peer.wants(site, feed, &context.routes) {
             continue;
         }

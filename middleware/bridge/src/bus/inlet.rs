@@ -188,7 +188,7 @@ impl Inlet {
                 .points
                 .observe_instances(&self.feed, self.ready.iter().map(|sample| &sample.info));
             self.feed.append_new(&mut self.ready)?;
-            context.store.events.raise();
+            self.feed.senders.raise();
         }
         Ok(())
     }

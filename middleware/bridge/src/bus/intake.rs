@@ -165,7 +165,7 @@ impl Intake {
             if !listed.writers.iter().all(|writer| is_alive(writer.guid)) {
                 let alive = listed.writers.iter().filter(|writer| is_alive(writer.guid));
                 feed.set_writers(listed.followed_by(store.id, alive.cloned().collect()));
-                store.events.raise();
+                feed.senders.raise();
             }
         }
     }

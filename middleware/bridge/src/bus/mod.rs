@@ -24,7 +24,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidewire_bus::origin::BRIDGE_PREFIX;
+use tidewire_bus::origin::{BRIDGE_PREFIX, RecordingMark};
 use tidewire_bus::type_offers::TypeOffers;
 use tidewire_bus::{Builder, BusError, Participant, TopicFollower, Transports};
 use tidewire_idl::TypeRegistry;
@@ -50,6 +50,8 @@ pub struct Bus {
     pub profile: Option<Profile>,
     /// Makes the types of the proxies on ROS 2 topics available to other participants.
     pub type_offers: TypeOffers,
+    /// The recording to which the samples of all proxies are handed over.
+    pub handed_to: Option<RecordingMark>,
     options: BridgeOptions,
     /// A participant on DDS alone, for the proxies that shared memory has no room for.
     overflow: Mutex<Option<Participant>>,
@@ -72,6 +74,7 @@ impl Bus {
         options: &BridgeOptions,
         types: &TypeRegistry,
         routes: &Routes,
+        handed_to: Option<RecordingMark>,
     ) -> Result<Self, BridgeError> {
         let profile = options.qos.as_deref().map(load_profile).transpose()?;
         let failed = |source| BridgeError::Join { domain: options.domain, source };
@@ -87,6 +90,7 @@ impl Bus {
             types: types.clone(),
             profile,
             type_offers: TypeOffers::default(),
+            handed_to,
             options: options.clone(),
             overflow: Mutex::default(),
             shared_slots: Mutex::default(),

@@ -101,6 +101,9 @@ pub struct Outlet {
     followed: Option<FollowedWriters>,
     /// How far the origin site's clock is ahead, in ns.
     clock_offset: i64,
+    /// The earlier feeds of the same topic and site, among the store's first `known_feeds`.
+    predecessors: Vec<Arc<Feed>>,
+    known_feeds: usize,
 }
 
 impl Outlet {
@@ -122,6 +125,8 @@ impl Outlet {
             proxies: HashMap::new(),
             followed: None,
             clock_offset: 0,
+            predecessors: Vec::new(),
+            known_feeds: 0,
         }
     }
 
@@ -245,11 +250,17 @@ impl Outlet {
 
     /// Whether an earlier feed of the topic is still being published. In an ordered topic, the
     /// samples of writers that are gone go first.
-    fn awaits_predecessor(&self) -> bool {
+    fn awaits_predecessor(&mut self) -> bool {
         if !self.feed.is_in_order() || self.context.has_ended() {
             return false;
         }
-        self.context.store.predecessors_without_writers(&self.feed).iter().any(|earlier| {
+        for other in self.context.store.feeds_from(self.known_feeds) {
+            self.known_feeds += 1;
+            if self.feed.meta.follows(&other.meta) {
+                self.predecessors.push(other);
+            }
+        }
+        self.predecessors.iter().filter(|earlier| !earlier.has_writers()).any(|earlier| {
             let Some(position) = self.context.known_position(earlier) else { return false };
             position.index() < earlier.log.next_index() && position.error.lock().is_none()
         })

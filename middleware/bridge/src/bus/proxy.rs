@@ -130,6 +130,9 @@ impl ProxyWriter {
             {
                 bus.type_offers.add(&bus.participant, ty, &qos);
             }
+            if let Some(recording) = &bus.handed_to {
+                recording.announce(&mut qos);
+            }
             host.participant.proxy_writer(&raw, ty.as_ref(), &qos, origin)
         };
 

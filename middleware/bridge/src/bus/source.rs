@@ -485,7 +485,7 @@ fn list_writer(context: &BridgeContext, feed: &Feed, writer: ListedWriter) {
     writers.retain(|other| other.guid != writer.guid);
     writers.push(writer);
     feed.set_writers(listed.followed_by(context.store.id, writers));
-    context.store.events.raise();
+    feed.senders.raise();
 }
 
 /// Hands a sample of an assigned writer to its inlet, unless it is a repeat.

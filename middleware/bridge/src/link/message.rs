@@ -13,6 +13,7 @@
 
 use bytes::{Buf, Bytes};
 
+use super::note::Note;
 use crate::log::peer::Subscription;
 use crate::log::varint::{put_bytes, put_varint, take_bytes, take_varint};
 
@@ -35,6 +36,7 @@ const WELCOME: u8 = 3;
 const ACK: u8 = 4;
 const REFUSAL: u8 = 5;
 const INTERESTS: u8 = 6;
+const NOTE: u8 = 7;
 
 /// A request or a response, with the id of its session.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +53,8 @@ pub enum Request {
     Hello { version: u64, greeting: Option<Greeting> },
     /// `behind` is the sender's backlog in samples. Without fragments it is a keep-alive.
     Data { number: u64, behind: u64, fragments: Vec<Fragment> },
+    /// It gets no response. Releases before 0.3 ignore it.
+    Note(Note),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,6 +133,7 @@ impl Message {
         match self {
             Self::Request(_, Request::Hello { .. }) => HELLO,
             Self::Request(_, Request::Data { .. }) => DATA,
+            Self::Request(_, Request::Note(_)) => NOTE,
             Self::Response(_, Response::Welcome(_)) => WELCOME,
             Self::Response(_, Response::Ack { .. }) => ACK,
             Self::Response(_, Response::Refusal(_)) => REFUSAL,
@@ -147,6 +152,7 @@ impl Message {
                 Self::Request(session, Request::Hello { version, greeting })
             }
             DATA => Self::Request(session, take_data(bytes)?),
+            NOTE => Self::Request(session, Request::Note(serde_json::from_slice(&bytes).ok()?)),
             WELCOME => {
                 let subscription = serde_json::from_slice(&bytes).ok()?;
                 Self::Response(session, Response::Welcome(subscription))
@@ -173,6 +179,9 @@ fn put_request(pieces: &mut Vec<Bytes>, out: &mut Vec<u8>, request: &Request) {
                 put_varint(out, greeting.from_run);
                 put_varint(out, greeting.to_run);
             }
+        }
+        Request::Note(note) => {
+            out.extend(serde_json::to_vec(note).expect("plain data with string keys"));
         }
         Request::Data { number, behind, fragments } => {
             put_varint(out, *number);

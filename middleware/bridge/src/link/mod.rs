@@ -6,6 +6,7 @@
 //! - The other site's `receiver` appends them to its logs, and acknowledges them.
 //! - `transport` runs a sender and a receiver for each site, over the zenoh session that `connect`
 //!   opens.
+//! - A `note` tells a site's health, and what it asks of the other.
 //! - Plain zenoh `programs` may put samples, too. `dedup` drops their repeats.
 //! - Bridges that are `outdated` are told to upgrade.
 
@@ -13,10 +14,12 @@ pub mod batch;
 pub mod connect;
 mod dedup;
 pub mod message;
+pub mod note;
 mod outdated;
 mod pacer;
 mod programs;
 mod receiver;
+mod runs;
 mod sender;
 mod track;
 pub mod transport;

@@ -23,7 +23,8 @@ use super::batch::{Batch, MAX_BATCH_BYTES};
 use super::message::{
     Fragment, Greeting, Interest, LANES_PER_TRACK, Message, Request, Response, VERSION, run_id,
 };
-use super::transport::Link;
+use super::note::Note;
+use super::transport::{Link, wire_size};
 use crate::context::BridgeContext;
 use crate::log::Log;
 use crate::log::feed::Feed;
@@ -84,9 +85,11 @@ enum Refusal {
     #[error("a reader of topic {0:?} takes no samples, and its bridge has no log on disk")]
     ReaderStalled(String),
     #[error(
-        "a newer bridge has the site name {0:?}, and has taken its place: give each its own --site"
+        "the site name {0:?} is in use by another bridge: give each its own, or restart this one once the other has gone for good"
     )]
-    Displaced(String),
+    NameInUse(String),
+    #[error("it takes only the samples of the site that a certificate names: do not relay to it")]
+    Relayed,
     #[error(transparent)]
     Log(#[from] Error),
 }
@@ -109,7 +112,7 @@ pub struct LinkReceiver {
     /// A session between the site and another bridge that has this one's name. Any response would
     /// disturb it.
     foreign_session: Option<u32>,
-    /// The last displaced bridge that was reported.
+    /// The last refused bridge that was reported.
     reported_run: Option<u64>,
 }
 
@@ -181,7 +184,11 @@ impl LinkReceiver {
         while !self.context.has_ended() {
             let timeout = self.session.as_ref().map_or(IDLE_SLEEP, ReceiveSession::poll_interval);
             let first = select! {
-                recv(requests) -> request => request.ok(),
+                recv(requests) -> request => match request {
+                    Ok(request) => Some(request),
+                    // The transport was closed.
+                    Err(_) => break,
+                },
                 recv(self.context.ended) -> _ => None,
                 default(timeout) => None,
             };
@@ -200,6 +207,7 @@ impl LinkReceiver {
         let ReceivedRequest { session_id, request, received } = request;
         let outcome = match request {
             Request::Hello { version, greeting } => self.on_hello(session_id, version, greeting),
+            Request::Note(note) => return self.on_note(session_id, note),
             Request::Data { number, behind, fragments } => {
                 self.on_data(session_id, number, behind, fragments, received)
             }
@@ -229,13 +237,13 @@ impl LinkReceiver {
             return Err(Refusal::Version);
         }
         if let Some(greeting) = &greeting {
-            self.refuse_displaced(greeting.from_run)?;
+            self.refuse_twin(greeting.from_run)?;
             self.learn_from(greeting);
         }
 
         // The site may greet because its clock was set, which the sender has to measure again.
         self.link.is_site_active.store(true, Ordering::Relaxed);
-        self.context.store.events.raise();
+        self.link.events.raise();
 
         let is_current_release = greeting.is_some();
         self.session =
@@ -243,6 +251,13 @@ impl LinkReceiver {
         let welcome = Response::Welcome(self.context.subscription());
         self.link.send(&Message::Response(id, welcome));
         Ok(())
+    }
+
+    fn on_note(&self, id: u32, note: Note) {
+        if self.session.as_ref().is_some_and(|session| session.id == id) {
+            note.note_health(&self.context, &self.link.site);
+            self.link.state.lock().its_requests = note.requests;
+        }
     }
 
     /// Appends the batches that a data message completes, if it is the next one of the session.
@@ -266,6 +281,10 @@ impl LinkReceiver {
         let is_keep_alive = fragments.is_empty();
         if !is_keep_alive {
             self.link.is_site_active.store(true, Ordering::Relaxed);
+            let bytes = wire_size(fragments.iter().map(|fragment| fragment.bytes.len()).sum());
+            if let Some(peer) = self.context.store.peers.lock().get_mut(&self.link.site) {
+                peer.received.add(bytes as u64, now_ns());
+            }
         }
         for fragment in fragments {
             session.on_fragment(fragment, &self.context, &self.link.site)?;
@@ -290,13 +309,12 @@ impl LinkReceiver {
         Ok(())
     }
 
-    /// Only the newer of two bridges with one site name has the link. So a robot that has rebooted
-    /// need not wait for its former self.
-    fn refuse_displaced(&mut self, run: u64) -> Result<(), Refusal> {
-        if !self.link.state.lock().displaced_runs.iter().any(|displaced| run_id(displaced) == run) {
+    /// Of two bridges with one site name, the one that came first keeps the link.
+    fn refuse_twin(&mut self, run: u64) -> Result<(), Refusal> {
+        if !self.link.state.lock().twin_runs.iter().any(|twin| run_id(twin) == run) {
             return Ok(());
         }
-        let refusal = Refusal::Displaced(self.link.site.clone());
+        let refusal = Refusal::NameInUse(self.link.site.clone());
         if self.reported_run != Some(run) {
             self.reported_run = Some(run);
             tracing::warn!("a bridge is refused, since {refusal}");
@@ -421,7 +439,7 @@ impl ReceiveSession {
         }
         if feed.is_sent {
             // The senders that relay the feed have work now.
-            context.store.events.raise();
+            feed.senders.raise();
         }
         Ok(())
     }
@@ -467,6 +485,20 @@ fn open_feed(
         && meta.source != FeedSource::Program;
     if !is_valid {
         return Err(Refusal::Malformed);
+    }
+
+    // A site that has proved its name must not speak for another one.
+    if context.binds_names.load(Ordering::Relaxed) {
+        if route.len() > 1 {
+            return Err(Refusal::Relayed);
+        }
+        if context.routes.belongs_to_another(site, &meta.topic.name) {
+            let topic = &meta.topic.name;
+            tracing::warn!(
+                "topic {topic:?} of site {site:?} is ignored: it is in another site's namespace"
+            );
+            return Ok(None);
+        }
     }
 
     // A feed that has passed this site before has come round a ring.

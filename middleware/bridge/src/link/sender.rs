@@ -23,6 +23,7 @@ use tidewire_bus::now_ns;
 use tidewire_text::duration::saturating_nanos;
 
 use super::message::{Fragment, Greeting, Interest, Message, Request, Response, VERSION, run_id};
+use super::note::Note;
 use super::pacer::{Allowance, Pacer};
 use super::track::{LaneClass, Track, TrackStart};
 use super::transport::{Link, PACKET_HEADER_BYTES, wire_size};
@@ -42,6 +43,9 @@ const KEEP_ALIVE_S: f64 = 2.0;
 
 /// While nothing crosses in either direction, the interval is this. Fleets pay for each byte.
 const IDLE_KEEP_ALIVE_S: f64 = 30.0;
+
+/// A note is repeated at this interval, for the free space that it reports.
+const NOTE_INTERVAL_S: f64 = 300.0;
 
 /// A message that is not acknowledged within this time counts as unanswered.
 const UNANSWERED_S: f64 = 4.0;
@@ -92,6 +96,8 @@ struct SendSession {
     /// The number of the last data message, and when that was sent.
     number: u64,
     last_sent: f64,
+    /// When the next note is due, unless the requests change.
+    next_note: f64,
     /// Whether samples have crossed in either direction since the last keep-alive.
     is_active: bool,
     /// The batches that are not on the site's disk yet, oldest first.
@@ -127,13 +133,18 @@ impl LinkSender {
         }
     }
 
-    /// Runs until the bridge ends.
+    /// Runs until the bridge ends, or the transport is closed.
     pub fn run(mut self, events: &Receiver<LinkEvent>) {
+        self.context.store.senders.add(&self.link.events);
+        self.link.state.lock().sender.add(&self.link.events);
         loop {
             // The count is read first, so that the end of the bridge also ends the wait below.
-            let seen = self.context.store.events.count();
+            let seen = self.link.events.count();
             if self.context.has_ended() {
                 return;
+            }
+            if self.link.is_closed.load(Ordering::Acquire) {
+                return self.handle(LinkEvent::Reachable(false));
             }
             for event in events.try_iter() {
                 self.handle(event);
@@ -148,7 +159,7 @@ impl LinkSender {
             };
             if wait > 0.0 {
                 let wait = if self.is_idle() { KEEP_ALIVE_S } else { wait.min(MAX_WAIT_S) };
-                self.context.store.events.wait(seen, Duration::from_secs_f64(wait));
+                self.link.events.wait(seen, Duration::from_secs_f64(wait));
             }
         }
     }
@@ -257,6 +268,7 @@ impl LinkSender {
             number: 0,
             // A keep-alive goes at once, so that its acknowledgement measures the round trip.
             last_sent: now - KEEP_ALIVE_S,
+            next_note: now,
             is_active: true,
             unsynced: VecDeque::new(),
         });
@@ -277,6 +289,7 @@ impl LinkSender {
         session.pacer.on_ack(now, number, micros as f64 / 1e6);
         // TCP acknowledges a response in a packet of its own, unless data leave soon.
         session.pacer.charge(now, (PACKET_HEADER_BYTES / 2) as f64);
+        self.link.state.lock().acknowledged_at = Some(Instant::now());
 
         let mut peers = self.context.store.peers.lock();
         let Some(peer) = peers.get_mut(&self.link.site) else {
@@ -323,7 +336,12 @@ impl LinkSender {
             return Ok(0.0);
         }
 
-        session.review(&self.context, &self.link.site, now);
+        if let Some(note) = session.due_note(&self.context, &self.link, now) {
+            let size = self.link.send(&Message::Request(self.session_id, Request::Note(note)));
+            session.pacer.charge(now, wire_size(size) as f64);
+        }
+
+        session.review(&self.context, &self.link, now);
         // The responses of this site's receiver go the same way, and count against the same limit.
         let response_bytes = self.link.response_bytes.swap(0, Ordering::Relaxed);
         session.pacer.charge(now, response_bytes as f64);
@@ -373,11 +391,24 @@ impl SendSession {
             && self.tracks.iter().all(Track::has_sent_all)
     }
 
+    fn due_note(&mut self, context: &BridgeContext, link: &Link, now: f64) -> Option<Note> {
+        let mut state = link.state.lock();
+        let have_requests_changed = std::mem::take(&mut state.is_note_due);
+        if !have_requests_changed && now < self.next_note {
+            return None;
+        }
+        self.next_note = now + NOTE_INTERVAL_S;
+        Some(Note::of_this_site(context, state.own_requests.clone()))
+    }
+
     /// Adds tracks for new feeds, and moves live samples that waited too long to the backlog.
-    fn review(&mut self, context: &BridgeContext, site: &str, now: f64) {
+    fn review(&mut self, context: &BridgeContext, link: &Link, now: f64) {
+        let site = &link.site;
         for feed in context.store.feeds_from(self.known_feeds) {
             self.known_feeds += 1;
-            self.add_track(context, site, feed);
+            if feed.is_sent {
+                self.add_track(context, link, feed);
+            }
         }
 
         let is_link_stalled = self.pacer.is_stalled(now);
@@ -392,7 +423,8 @@ impl SendSession {
     }
 
     /// Adds a track for a feed, if the site gets that feed.
-    fn add_track(&mut self, context: &BridgeContext, site: &str, feed: Arc<Feed>) {
+    fn add_track(&mut self, context: &BridgeContext, link: &Link, feed: Arc<Feed>) {
+        let site = &link.site;
         let mut peers = context.store.peers.lock();
         let Some(peer) = peers.get_mut(site) else { return };
         let Some(name) = peer.name_of(site, &feed, &context.routes) else { return };
@@ -413,6 +445,7 @@ impl SendSession {
             is_current_release: self.is_current_release,
             predecessors: self.predecessors_of(&feed),
         };
+        feed.senders.add(&link.events);
         self.tracks.push(Track::new(feed, start));
     }
 

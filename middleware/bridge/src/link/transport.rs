@@ -10,7 +10,7 @@
 //! its site's [`Mailbox`]. Liveliness tokens, and messages of sites that have no mailbox yet, go to
 //! the [`Dispatcher`], which starts the threads.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -29,10 +29,12 @@ use super::message::{Message, run_id};
 use super::outdated::OutdatedBridges;
 use super::programs;
 use super::receiver::{LinkReceiver, ReceivedRequest};
+use super::runs::SiteRuns;
 use super::sender::{LinkEvent, LinkSender};
 use crate::context::{BridgeContext, LinkState};
+use crate::log::peer::PeerState;
 use crate::options::is_site;
-use crate::signal::poll_until;
+use crate::signal::{Signal, poll_until};
 use crate::{Error, Mode, spawn};
 
 /// The number of sites is bounded, since any program on zenoh can announce more.
@@ -72,6 +74,10 @@ pub struct Link {
     pub response_bytes: AtomicU64,
     /// Whether the site has sent more than keep-alives since this site's last message.
     pub is_site_active: AtomicBool,
+    /// Wakes the sender.
+    pub events: Arc<Signal>,
+    /// Whether the transport was closed, although the bridge may go on with another one.
+    pub is_closed: AtomicBool,
     publisher: Publisher<'static>,
 }
 
@@ -118,6 +124,7 @@ enum TransportEvent {
 struct Mailbox {
     events: Sender<LinkEvent>,
     requests: Sender<ReceivedRequest>,
+    link: Arc<Link>,
 }
 
 type Mailboxes = Arc<Mutex<HashMap<String, Mailbox>>>;
@@ -127,7 +134,11 @@ pub struct Transport {
     session: zenoh::Session,
     events: Sender<TransportEvent>,
     thread: JoinHandle<()>,
+    deaf_peer: DeafPeer,
 }
+
+/// The zenoh id of a program that stays connected without appearing as a bridge, if there is one.
+type DeafPeer = Arc<Mutex<Option<String>>>;
 
 impl Transport {
     /// Subscribes to other bridges and programs, and then announces this bridge.
@@ -135,36 +146,46 @@ impl Transport {
         context: &Arc<BridgeContext>,
         session: zenoh::Session,
         mode: Mode,
+        uses_credentials: bool,
     ) -> Result<Self, Error> {
         let site = &context.store.site;
         let run = session.zid().to_string();
         let mailboxes = Mailboxes::default();
         let (events, event_queue) = crossbeam_channel::bounded(MAX_QUEUED_MESSAGES);
 
-        subscribe_to_messages(&session, context.clone(), mailboxes.clone(), events.clone())?;
+        subscribe_to_messages(&session, site, mailboxes.clone(), events.clone())?;
         subscribe_to_tokens(&session, site.clone(), run.clone(), events.clone())?;
         programs::subscribe(context, &session)?;
         let outdated = OutdatedBridges::watch(context, &session)?;
         let token =
             session.liveliness().declare_token(format!("tidewire/{site}/@log/{run}")).wait()?;
 
+        let deaf_peer = DeafPeer::default();
         let mut dispatcher = Dispatcher {
+            deaf_peer: deaf_peer.clone(),
             context: context.clone(),
             session: session.clone(),
             mailboxes,
             runs: HashMap::new(),
             threads: Vec::new(),
+            unadmitted: uses_credentials.then(HashSet::new),
         };
         let thread = spawn("bridge-sites", move || {
             dispatcher.run(&event_queue, &outdated, mode);
+            dispatcher.close_links();
             // Other sites ignore acknowledgements once the token is gone.
             poll_until(CLOSE_TIMEOUT, || dispatcher.threads.iter().all(JoinHandle::is_finished));
             drop(token);
         })?;
-        Ok(Self { session, events, thread })
+        Ok(Self { session, events, thread, deaf_peer })
     }
 
-    /// Stops the dispatcher and closes the zenoh session. Call it after the bridge has ended.
+    /// The id of a peer that does not seem to admit this bridge, if credentials are in use.
+    pub fn deaf_peer(&self) -> Option<String> {
+        self.deaf_peer.lock().clone()
+    }
+
+    /// Stops the dispatcher and closes the zenoh session. The links end with it.
     pub fn close(self) -> Result<(), Error> {
         let _ = self.events.send(TransportEvent::End);
         let _ = self.thread.join();
@@ -174,11 +195,11 @@ impl Transport {
 
 fn subscribe_to_messages(
     session: &zenoh::Session,
-    context: Arc<BridgeContext>,
+    own_site: &str,
     mailboxes: Mailboxes,
     events: Sender<TransportEvent>,
 ) -> zenoh::Result<()> {
-    let key = format!("tidewire/{}/@link/*", context.store.site);
+    let key = format!("tidewire/{own_site}/@link/*");
     let on_message = move |sample: zenoh::sample::Sample| {
         let site = sample.key_expr().as_str().rsplit('/').next().unwrap_or_default();
         let bytes = Bytes::from(sample.payload().to_bytes().into_owned());
@@ -186,7 +207,7 @@ fn subscribe_to_messages(
 
         let received = Instant::now();
         match mailboxes.lock().get(site) {
-            Some(mailbox) => mailbox.deliver(&context, message, received),
+            Some(mailbox) => mailbox.deliver(message, received),
             None => {
                 let site = site.to_owned();
                 let _ = events.try_send(TransportEvent::Message { site, message, received });
@@ -224,7 +245,7 @@ fn subscribe_to_tokens(
 
 impl Mailbox {
     /// Queues a message for the site's receiver or sender, and drops it if that queue is full.
-    fn deliver(&self, context: &BridgeContext, message: Message, received: Instant) {
+    fn deliver(&self, message: Message, received: Instant) {
         match message {
             Message::Request(session_id, request) => {
                 let _ = self.requests.try_send(ReceivedRequest { session_id, request, received });
@@ -232,16 +253,16 @@ impl Mailbox {
             Message::Response(session_id, response) => {
                 // The queue itself is unbounded, so that it always takes a change of reachability.
                 if self.events.len() < MAX_QUEUED_MESSAGES {
-                    self.notify(context, LinkEvent::Response(session_id, response));
+                    self.notify(LinkEvent::Response(session_id, response));
                 }
             }
         }
     }
 
-    fn notify(&self, context: &BridgeContext, event: LinkEvent) {
+    fn notify(&self, event: LinkEvent) {
         // This fails only after the sender has ended with the bridge.
         let _ = self.events.send(event);
-        context.store.events.raise();
+        self.link.events.raise();
     }
 }
 
@@ -250,10 +271,12 @@ struct Dispatcher {
     context: Arc<BridgeContext>,
     session: zenoh::Session,
     mailboxes: Mailboxes,
-    /// The runs of each site's bridge that seem alive, oldest first: a killed one is detected only
-    /// later.
-    runs: HashMap<String, Vec<String>>,
+    /// The runs of each site's bridge that seem alive: a killed one is detected only later.
+    runs: HashMap<String, SiteRuns>,
     threads: Vec<JoinHandle<()>>,
+    /// If credentials are in use, the connected programs that were no known bridge at the last look.
+    unadmitted: Option<HashSet<String>>,
+    deaf_peer: DeafPeer,
 }
 
 impl Dispatcher {
@@ -266,6 +289,7 @@ impl Dispatcher {
                 Ok(event) => self.handle(event),
                 Err(RecvTimeoutError::Timeout) => {
                     outdated.notify();
+                    self.report_unadmitted();
                     if may_need_client_mode && self.has_only_routers() {
                         may_need_client_mode = false;
                         tracing::warn!(
@@ -274,6 +298,34 @@ impl Dispatcher {
                     }
                 }
             }
+        }
+    }
+
+    /// Access control drops all messages of a certificate that it does not admit. Both ends then
+    /// have a connection on which no bridge appears.
+    fn report_unadmitted(&mut self) {
+        let Some(before) = &mut self.unadmitted else { return };
+        let connected = self.session.info().peers_zid().wait();
+        let mut unknown: HashSet<String> = connected.map(|id| id.to_string()).collect();
+        for run in self.runs.values().flat_map(SiteRuns::alive) {
+            unknown.remove(run);
+        }
+
+        *self.deaf_peer.lock() = unknown.intersection(before).min().cloned();
+        let outcome = if unknown.is_disjoint(before) {
+            Ok(())
+        } else {
+            Err("its certificate is revoked, or is not for the site name that it is used with")
+        };
+        self.context.report("a connection is not admitted", outcome);
+        *before = unknown;
+    }
+
+    /// Ends the threads of all links. A receiver ends when its queue is gone.
+    fn close_links(&mut self) {
+        for (_, Mailbox { link, .. }) in self.mailboxes.lock().drain() {
+            link.is_closed.store(true, Ordering::Release);
+            link.events.raise();
         }
     }
 
@@ -294,38 +346,38 @@ impl Dispatcher {
         match event {
             TransportEvent::Token { site, run, is_reachable } => {
                 if let Some(is_reachable) = self.update_runs(&site, run, is_reachable) {
-                    mailbox.notify(&self.context, LinkEvent::Reachable(is_reachable));
+                    mailbox.notify(LinkEvent::Reachable(is_reachable));
                 }
             }
-            TransportEvent::Message { message, received, .. } => {
-                mailbox.deliver(&self.context, message, received)
-            }
+            TransportEvent::Message { message, received, .. } => mailbox.deliver(message, received),
             TransportEvent::End => {}
         }
     }
 
-    /// Gives the link to the newest run of a site. Returns `None` if that is the same as before,
-    /// and else whether the site is reachable now.
+    /// Gives the link to the run that holds the site's name. Returns `None` if that is the same as
+    /// before, and else whether the site is reachable now.
     fn update_runs(&mut self, site: &str, run: String, is_alive: bool) -> Option<bool> {
-        let runs = self.runs.entry(site.to_owned()).or_default();
-        let newest_before = runs.last().cloned();
-        if !is_alive {
-            runs.retain(|known| *known != run);
-        } else if !runs.contains(&run) {
-            runs.push(run);
-        }
-
         let link = self.context.links.lock().get(site).cloned();
-        if let Some(link) = link
-            && let Some((newest, displaced)) = runs.split_last()
-        {
-            let mut link = link.lock();
-            link.run.clone_from(newest);
-            link.displaced_runs = displaced.to_vec();
+        let runs = self.runs.entry(site.to_owned()).or_default();
+        let holder_before = runs.holder().cloned();
+        if is_alive {
+            runs.add(run, Instant::now());
+        } else {
+            // A bridge without a log on disk may be replaced by one that starts before it stops.
+            let peers = &self.context.store.peers;
+            let is_durable = peers.lock().get(site).is_some_and(PeerState::has_log_on_disk);
+            let responded = link.as_ref().and_then(|link| link.lock().acknowledged_at);
+            runs.remove(&run, responded.filter(|_| is_durable));
         }
 
-        let has_changed = runs.last() != newest_before.as_ref();
-        has_changed.then_some(!runs.is_empty())
+        if let Some(link) = link {
+            let mut link = link.lock();
+            link.run = runs.holder().cloned().unwrap_or_default();
+            link.twin_runs = runs.twins();
+        }
+
+        let has_changed = runs.holder() != holder_before.as_ref();
+        has_changed.then_some(runs.holder().is_some())
     }
 
     /// Whether a router is linked, and no other site has been heard of.
@@ -358,15 +410,17 @@ impl Dispatcher {
             own_run: run_id(&self.session.zid().to_string()),
             response_bytes: AtomicU64::new(0),
             is_site_active: AtomicBool::new(false),
+            events: Arc::default(),
+            is_closed: AtomicBool::new(false),
             publisher: publisher.allowed_destination(Locality::Remote).wait()?,
         });
 
         let (events, event_queue) = crossbeam_channel::unbounded();
         let (requests, request_queue) = crossbeam_channel::bounded(MAX_QUEUED_MESSAGES);
         let sender = LinkSender::new(self.context.clone(), link.clone());
-        let receiver = LinkReceiver::new(self.context.clone(), link);
+        let receiver = LinkReceiver::new(self.context.clone(), link.clone());
         self.threads.push(spawn("bridge-send", move || sender.run(&event_queue))?);
         self.threads.push(spawn("bridge-receive", move || receiver.run(&request_queue))?);
-        Ok(Mailbox { events, requests })
+        Ok(Mailbox { events, requests, link })
     }
 }

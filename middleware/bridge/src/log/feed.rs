@@ -32,7 +32,7 @@ use super::{Cursor, Log};
 use crate::Error;
 use crate::forwarding::TopicRule;
 use crate::loss::Loss;
-use crate::signal::Signal;
+use crate::signal::{Listeners, Signal};
 
 /// How long the last segment of a log stays after all consumers have it. Replacing it takes several
 /// syncs for each feed.
@@ -105,6 +105,8 @@ pub struct Feed {
     writers_changed: Mutex<Instant>,
     has_unsaved_writers: AtomicBool,
 
+    /// The senders that have a track for it.
+    pub senders: Listeners,
     /// Whether a program at this site reads its topic.
     pub has_reader: AtomicBool,
     /// Whether the bridge's recording reads it, which waits for each sync.
@@ -169,6 +171,7 @@ impl Feed {
             writers: Mutex::new(Arc::new(writers)),
             writers_changed: Mutex::new(Instant::now()),
             has_unsaved_writers: AtomicBool::new(false),
+            senders: Listeners::default(),
             has_reader: AtomicBool::new(false),
             is_recorded: AtomicBool::new(false),
             demand: AtomicUsize::new(0),

@@ -26,6 +26,9 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(15);
 // steps.
 const SAVED_HEARD_STEP_NS: u64 = 3_600_000_000_000;
 const SAVED_CLOCK_STEP_NS: u64 = 100_000_000;
+const SAVED_TRAFFIC_STEP_BYTES: u64 = 1 << 20;
+
+const NANOS_PER_DAY: i64 = 86_400_000_000_000;
 
 /// What a site announces in the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +72,14 @@ pub struct PeerState {
     /// How far its clock is ahead of this site's, in ns.
     #[serde(default)]
     pub clock_offset: i64,
+    /// Its release, as it last reported. Those before 0.3 report none.
+    #[serde(default)]
+    pub version: Option<String>,
+    /// The free space on its disk, as it last reported.
+    #[serde(default)]
+    pub free_bytes: Option<u64>,
+    #[serde(default)]
+    pub received: DailyBytes,
     /// When it greeted, as long as no round trip has measured its clock since.
     #[serde(skip)]
     pub unmeasured_since: Option<Instant>,
@@ -78,6 +89,24 @@ pub struct PeerState {
     /// The generation of the routes for which `wanted` is valid.
     #[serde(skip)]
     routes_generation: usize,
+}
+
+/// Counts the bytes of one day of UTC.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DailyBytes {
+    /// In days since 1970.
+    day: i64,
+    bytes: u64,
+}
+
+impl DailyBytes {
+    pub fn add(&mut self, bytes: u64, now: i64) {
+        *self = Self { day: now.div_euclid(NANOS_PER_DAY), bytes: self.on_day_of(now) + bytes };
+    }
+
+    pub fn on_day_of(self, now: i64) -> u64 {
+        if self.day == now.div_euclid(NANOS_PER_DAY) { self.bytes } else { 0 }
+    }
 }
 
 /// The state of each peer, by the name of its site.
@@ -96,7 +125,11 @@ impl SavedPeers {
 
     /// Whether saving `peers` would change nothing.
     pub fn has_all_of(&self, peers: &Peers) -> bool {
-        !self.differs(peers, |saved, peer| saved.has_progressed(peer) || saved.heard != peer.heard)
+        !self.differs(peers, |saved, peer| {
+            saved.has_progressed(peer)
+                || saved.heard != peer.heard
+                || saved.received != peer.received
+        })
     }
 
     /// Whether `peers` have changed enough to be worth a write.
@@ -120,12 +153,18 @@ impl PeerState {
     fn has_progressed(&self, later: &Self) -> bool {
         let heard_step = self.heard.unwrap_or(0).abs_diff(later.heard.unwrap_or(0));
         self.delivered != later.delivered
+            || self.version != later.version
+            || self.received.bytes.abs_diff(later.received.bytes) >= SAVED_TRAFFIC_STEP_BYTES
             || heard_step >= SAVED_HEARD_STEP_NS
             || self.clock_offset.abs_diff(later.clock_offset) >= SAVED_CLOCK_STEP_NS
     }
 
     pub fn has_connected(&self) -> bool {
         self.subscription.is_some()
+    }
+
+    pub fn has_log_on_disk(&self) -> bool {
+        self.subscription.as_ref().is_some_and(|subscription| subscription.memory_id.is_none())
     }
 
     pub fn takes_uploads(&self) -> bool {

@@ -24,7 +24,7 @@ use super::topic::{FeedMeta, FeedSource, UPLOADS};
 use super::{Log, random_id};
 use crate::forwarding::TopicRule;
 use crate::loss::Loss;
-use crate::signal::Signal;
+use crate::signal::Listeners;
 use crate::{BridgeOptions, Error, Options, Routes};
 
 /// Bytes of a segment, unless the whole log is small.
@@ -67,8 +67,8 @@ pub struct LogStore {
     pub recorded: Mutex<BTreeMap<String, u64>>,
     /// How often a site was forgotten.
     pub forgotten: AtomicU64,
-    /// Raised when a feed is created or grows, or a site responds.
-    pub events: Signal,
+    /// The senders of all links, which are woken when a feed is created that they may have to send.
+    pub senders: Listeners,
     new_feed_waker: OnceLock<Waker>,
 }
 
@@ -95,7 +95,7 @@ impl LogStore {
             recorded: Mutex::default(),
             saved_peers: Mutex::default(),
             forgotten: AtomicU64::new(0),
-            events: Signal::default(),
+            senders: Listeners::default(),
             new_feed_waker: OnceLock::new(),
         };
         if let Some(folder) = &store.folder {
@@ -227,7 +227,9 @@ impl LogStore {
         tracing::debug!(feed = feed.key, topic = feed.meta.topic.name, "a feed is open");
 
         RwLockUpgradableReadGuard::upgrade(feeds).push(feed.clone());
-        self.events.raise();
+        if feed.is_sent {
+            self.senders.raise();
+        }
         if let Some(waker) = self.new_feed_waker.get() {
             waker.wake();
         }
@@ -279,16 +281,6 @@ impl LogStore {
     /// Whether a feed has long had no writers, and a later one has taken over its topic.
     pub fn is_replaced(&self, feed: &Feed) -> bool {
         feed.is_abandoned() && self.feeds.read().iter().any(|later| later.meta.follows(&feed.meta))
-    }
-
-    /// The earlier feeds of the same topic and site that have no writers any more.
-    pub fn predecessors_without_writers(&self, feed: &Feed) -> Vec<Arc<Feed>> {
-        let feeds = self.feeds.read();
-        feeds
-            .iter()
-            .filter(|other| feed.meta.follows(&other.meta) && !other.has_writers())
-            .cloned()
-            .collect()
     }
 
     /// Begins to keep samples for a site. A log in memory owes it only the history of what was

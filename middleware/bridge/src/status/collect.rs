@@ -4,7 +4,6 @@
 //! The status sums them up by topic. A *consumer* of a feed is another site, or this site's bus.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
@@ -50,10 +49,20 @@ impl StatusCollector {
         let now = now_ns();
 
         let names: Vec<String> = context.store.peers.lock().keys().cloned().collect();
+        let mut by_addressee: HashMap<Option<String>, Vec<&Feed>> = HashMap::new();
+        for feed in feeds.iter().filter(|feed| feed.is_sent) {
+            by_addressee.entry(context.addressee(feed)).or_default().push(feed);
+        }
+        let for_all = by_addressee.remove(&None).unwrap_or_default();
         let mut sites = Vec::new();
         for name in names {
-            sites.push(self.collect_site(context, name, &feeds, now));
+            let mut sent_feeds = by_addressee.remove(&Some(name.clone())).unwrap_or_default();
+            sent_feeds.extend(&for_all);
+            sites.push(self.collect_site(context, name, &sent_feeds, now));
         }
+
+        let mut troubles: Vec<String> = context.errors.lock().values().cloned().collect();
+        troubles.extend(first_refusals(context, &sites));
 
         let mut flows: BTreeMap<(&str, &str), Flow> = BTreeMap::new();
         for feed in &feeds {
@@ -70,7 +79,7 @@ impl StatusCollector {
             sites,
             topics: flows.into_values().collect(),
             refused: context.refused.load(Ordering::Relaxed),
-            troubles: context.errors.lock().values().cloned().collect(),
+            troubles,
         }
     }
 
@@ -78,7 +87,7 @@ impl StatusCollector {
         &mut self,
         context: &BridgeContext,
         name: String,
-        feeds: &[Arc<Feed>],
+        sent_feeds: &[&Feed],
         now: i64,
     ) -> Site {
         let link = match context.links.lock().get(&name) {
@@ -89,10 +98,11 @@ impl StatusCollector {
             site: name.clone(),
             joined: link.is_joined,
             to_come: link.to_come,
+            twins: if link.is_joined || link.run.is_empty() { link.twin_runs.len() } else { 0 },
             ..Site::default()
         };
 
-        for feed in feeds.iter().filter(|feed| feed.is_sent) {
+        for feed in sent_feeds {
             let Some(behind) = self.backlog_of_site(context, &name, feed) else { continue };
             site.behind.add(behind);
             if behind.samples > 0 {
@@ -102,6 +112,9 @@ impl StatusCollector {
 
         if let Some(peer) = context.store.peers.lock().get(&name) {
             site.heard = peer.heard;
+            site.version.clone_from(&peer.version);
+            site.free_bytes = peer.free_bytes;
+            site.received_today = peer.received.on_day_of(now);
             site.clock_offset_ms = (peer.clock_offset / 1_000_000) as f64;
         }
         site.why = reason_for_lag(&site, &link, now);
@@ -224,6 +237,17 @@ impl Behind {
     }
 }
 
+/// Why this bridge cannot join the sites that it has never joined, and which are therefore not listed.
+fn first_refusals(context: &BridgeContext, listed: &[Site]) -> Vec<String> {
+    let links = context.links.lock().clone();
+    let unlisted = links.iter().filter(|(name, _)| {
+        listed.binary_search_by(|site| site.site.as_str().cmp(name.as_str())).is_err()
+    });
+    unlisted
+        .filter_map(|(name, link)| Some(format!("{name}: {}", link.lock().error.as_ref()?)))
+        .collect()
+}
+
 /// Why a site lags; `None` if it only lacks samples in flight.
 fn reason_for_lag(site: &Site, link: &LinkState, now: i64) -> Option<String> {
     if let Some(error) = &link.error {
@@ -235,6 +259,8 @@ fn reason_for_lag(site: &Site, link: &LinkState, now: i64) -> Option<String> {
         "the link is down, or its bridge is not running"
     } else if link.is_unanswered && now - heard > MAX_SILENCE_NS {
         "it does not respond: the link may be down"
+    } else if site.twins > 0 {
+        "a second bridge uses its name, and is refused"
     } else if !site.behind.is_late(now) {
         return None;
     } else if link.is_at_limit {

@@ -51,6 +51,8 @@ pub fn news(status: &Status) -> Status {
     for site in &mut news.sites {
         site.heard = None;
         site.bytes_per_second = 0;
+        site.free_bytes = None;
+        site.received_today = 0;
         site.round_trip_ms = site.round_trip_ms.map(|_| 0.0);
         site.clock_offset_ms = site.clock_offset_ms.div_euclid(1000.0);
     }

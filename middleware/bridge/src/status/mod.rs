@@ -64,6 +64,14 @@ pub struct Site {
     pub to_come: u64,
     /// How far its clock is ahead of this site's, as far as that is certain.
     pub clock_offset_ms: f64,
+    /// Its release. Those before 0.3 do not tell it.
+    pub version: Option<String>,
+    /// The free space on the disk of its log, as it last reported.
+    pub free_bytes: Option<u64>,
+    /// The bytes of samples that it has sent here since midnight in UTC, including packet headers.
+    pub received_today: u64,
+    /// How many further bridges use its name, and are refused.
+    pub twins: usize,
 }
 
 /// The backlog of a consumer, which is another site or this site's bus.

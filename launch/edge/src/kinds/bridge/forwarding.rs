@@ -10,6 +10,7 @@ use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use tidewire_bridge::{BridgeOptions, Mode, Options, Tls};
+use tidewire_capture::upload::UploadLimits;
 
 use super::values::{self, Bandwidth, log_dir, pairs, pattern_and, pattern_and_age};
 use crate::base::process;
@@ -80,7 +81,7 @@ params::declare! {
         #[arg(long, value_name = "DIR", help_heading = DURABLE)]
         #[serde(with = "log_dir")]
         pub durable: Option<Option<PathBuf>> => optional(Any)
-            .help("Keep the log on disk: true, or its folder; the next four keys require it"),
+            .help("Keep the log on disk: true, or its folder; the keys up to `hand_over` require it"),
         /// Drop the oldest samples above this log size: 100GB [default: a nearly full disk]
         #[arg(long, value_name = "SIZE", help_heading = DURABLE)]
         pub max_size: Option<String> => optional(Text),
@@ -90,9 +91,18 @@ params::declare! {
         /// Upload the snapshots of this recording in the background
         #[arg(long, value_name = "DIR", help_heading = DURABLE)]
         pub upload_from: Option<PathBuf> => optional(Path),
-        /// Add the snapshots that other sites upload to this recording
+        /// Upload at most this much a day unasked, and only announce further snapshots: 1GB
+        #[arg(long, value_name = "SIZE", help_heading = DURABLE)]
+        pub upload_per_day: Option<String> => optional(Text),
+        /// After a snapshot was uploaded, only announce those of the same trigger for this long: 5m
+        #[arg(long, value_name = "TIME", value_parser = params::string_value, help_heading = DURABLE)]
+        pub upload_cool_down: Option<Value> => optional(ParamType::Duration),
+        /// Add the snapshots that other sites upload to this recording, and pass on its requests
         #[arg(long, value_name = "DIR", help_heading = DURABLE)]
         pub upload_to: Option<PathBuf> => optional(Path),
+        /// Hand live samples to the recorder or server of that recording too, and acknowledge them only when it has them on disk
+        #[arg(long, help_heading = DURABLE)]
+        pub hand_over: bool => optional(Bool),
         /// Record both directions here, each sample exactly once
         #[arg(long, value_name = "DIR", help_heading = RECORDING)]
         pub record: Option<PathBuf> => optional(Path),
@@ -108,6 +118,15 @@ params::declare! {
         /// Its private key
         #[arg(long, value_name = "FILE", requires = "tls_ca", help_heading = "TLS")]
         pub tls_key: Option<PathBuf> => optional(InputFile),
+        /// Admit only these sites, each with a certificate whose common name is the site's
+        #[arg(long, num_args = 1.., value_name = "SITE", help_heading = "TLS")]
+        pub admit: Vec<String> => optional(List(&Text)),
+        /// Folder of `tidewire fleet issue`: once that has issued a credential, only their holders join, over TLS
+        #[arg(long, value_name = "DIR", help_heading = "TLS")]
+        pub authority: Option<PathBuf> => optional(Path),
+        /// This site's credential from `tidewire fleet issue`: while the file exists, links use TLS
+        #[arg(long, value_name = "FILE", help_heading = "TLS")]
+        pub credential: Option<PathBuf> => optional(Path),
     }
 }
 
@@ -158,9 +177,17 @@ impl Forwarding {
         if has_tls_file && self.tls().is_none() {
             bail!("TLS needs all of `tls_ca`, `tls_cert` and `tls_key`");
         }
+        let ways = [has_tls_file, self.authority.is_some(), self.credential.is_some()];
+        if ways.iter().filter(|is_given| **is_given).count() > 1 {
+            bail!("give only one of `tls_ca`, `authority` and `credential`");
+        }
+        if !self.admit.is_empty() && !has_tls_file {
+            bail!("`admit` checks certificates: give `tls_ca`, `tls_cert` and `tls_key`");
+        }
         if self.durable.is_none() {
             self.check_in_memory()?;
         }
+        self.check_uploads()?;
         if self.record.is_none() && !self.keep.is_empty() {
             bail!("`keep` applies to the recording that `record` names; `max_size` limits the log");
         }
@@ -170,6 +197,30 @@ impl Forwarding {
             );
         }
         Ok(self.apply_to(Options::in_memory())?.check()?)
+    }
+
+    fn check_uploads(&self) -> anyhow::Result<()> {
+        self.upload_limits()?;
+        let has_limit = self.upload_per_day.is_some() || self.upload_cool_down.is_some();
+        if has_limit && self.upload_from.is_none() {
+            bail!("`upload_per_day` and `upload_cool_down` limit the snapshots of `upload_from`");
+        }
+        if self.hand_over && (self.upload_to.is_none() || self.record.is_some()) {
+            bail!(
+                "`hand_over` is for a recording that another process writes: name that with `upload_to`, and leave out `record`"
+            );
+        }
+        Ok(())
+    }
+
+    pub fn upload_limits(&self) -> anyhow::Result<UploadLimits> {
+        let per_day = self.upload_per_day.clone().map(Size::try_from).transpose()?;
+        let cool_down = match &self.upload_cool_down {
+            Some(value) => values::age(value)
+                .with_context(|| format!("{value} is not a valid `upload_cool_down`: write 5m"))?,
+            None => std::time::Duration::ZERO,
+        };
+        Ok(UploadLimits { bytes_per_day: per_day.map(Size::bytes), cool_down })
     }
 
     /// Refuses the parameters that need a log on disk.
@@ -212,6 +263,9 @@ impl Forwarding {
 
     fn apply_to(&self, mut options: Options) -> anyhow::Result<Options> {
         options.sites.clone_from(&self.sites);
+        options.admit.clone_from(&self.admit);
+        options.authority.clone_from(&self.authority);
+        options.credential.clone_from(&self.credential);
         let max_size = self.max_size.clone().map(Size::try_from).transpose()?;
         options.max_size = max_size.map(Size::bytes);
         let bandwidth = self.bandwidth.clone().map(Bandwidth::try_from).transpose()?;

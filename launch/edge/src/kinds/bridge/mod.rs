@@ -15,13 +15,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 use tidewire_bridge::{BridgeOptions, Status, Tls};
+use tidewire_capture::upload::HandOver;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_idl::TypeRegistry;
 
 use self::forwarding::{Forwarding, is_same_folder};
-use self::recording::{BackfillSource, BridgeRecorder};
+use self::recording::{BackfillSource, BridgeRecorder, HandingOver};
 use self::report::LatestReport;
-use self::uploads::{SnapshotInbox, SnapshotOutbox};
+use self::uploads::{FleetReporter, SnapshotInbox, SnapshotOutbox};
 use super::kind::{KindHooks, NodeKind, Placement, ResourceProfile, StopPhase, UrgentThread};
 use super::params::{self, Declared};
 use super::shared::retention::Limits;
@@ -139,11 +140,17 @@ fn forward(
     counts: &Counts,
 ) -> anyhow::Result<()> {
     let options = params.options(bridge)?;
+    let limits = params.upload_limits()?;
     let keep = Limits { keep: params.keep.try_into()?, ..Limits::default() }.into_retention();
+    let is_stopping = || stop.is_set();
+    let handed_to = params.upload_to.as_ref().filter(|_| params.hand_over);
+    let hand_over = handed_to.map(|dir| HandOver::open(dir, &is_stopping)).transpose()?;
+    let (mut hand_over, mark) = hand_over.map(|(end, mark)| (HandingOver(end), mark)).unzip();
+    let fleet = params.upload_to.clone().map(|dir| Mutex::new(FleetReporter::new(dir)));
     let mut recorder =
         params.record.as_ref().map(|dir| BridgeRecorder::open(dir, keep)).transpose()?;
     let mut past = params.fill_from.map(|dir| BackfillSource { dir });
-    let mut outbox = params.upload_from.map(|dir| SnapshotOutbox::new(dir, &options.dir));
+    let mut outbox = params.upload_from.map(|dir| SnapshotOutbox::new(dir, &options.dir, limits));
     // A recording has one writer, so uploads into the bridge's own go through its open store.
     let is_own_recording = is_same_folder(params.upload_to.as_ref(), params.record.as_ref());
     let own_store =
@@ -155,18 +162,31 @@ fn forward(
         let report = report.clone();
         move || report.lock().get()
     });
-    let on_status = |status: &Status| report.lock().update(status);
+    let on_status = |status: &Status| {
+        report.lock().update(status);
+        if let Some(fleet) = &fleet {
+            fleet.lock().update(status);
+        }
+    };
 
     let wake_on_stop = |waker| stop.also_wake(waker);
 
     let mut hooks = tidewire_bridge::Hooks::default();
     hooks.recording = recorder.as_mut().map(|recorder| recorder as _);
+    if let Some(hand_over) = &mut hand_over {
+        hooks.recording = Some(hand_over);
+        hooks.handed_to = mark;
+    }
     hooks.past = past.as_mut().map(|past| past as _);
     hooks.outbox = outbox.as_mut().map(|outbox| outbox as _);
     hooks.inbox = inbox.as_mut().map(|inbox| inbox as _);
     hooks.told = Some(&on_status);
     hooks.wake_on_stop = Some(&wake_on_stop);
     tidewire_bridge::run_with(bridge, &options, types, stop.flag(), hooks)?;
+
+    if let Some(fleet) = &fleet {
+        fleet.lock().close();
+    }
 
     // The inbox may share the recorder's store, which only its last owner can close.
     drop(inbox);
