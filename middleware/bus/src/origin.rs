@@ -19,7 +19,10 @@
 //! ```
 
 use std::borrow::Cow;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use tidewire_idl::{Guid, TypeHandle};
 use tidewire_qos::Qos;
@@ -35,6 +38,7 @@ pub const BRIDGE_PREFIX: &str = "tidewire-bridge:";
 // ROS 2 ignores the whole USER_DATA, and with it the type hash, unless all keys are alphanumeric.
 const SITE_KEY: &str = "tidewiresite=";
 const POINT_KEY: &str = "tidewirepoint=";
+const RECORDING_KEY: &str = "tidewirerecording=";
 
 /// A sample's key may name its point. A writer whose own point is `<site>/*` asks readers to put
 /// that site before such names.
@@ -74,10 +78,7 @@ impl Origin {
 
     /// Adds this origin to the USER_DATA, in place of an earlier one.
     pub fn announce(&self, qos: &mut Qos) {
-        Self::remove(qos);
-        if qos.user_data.last().is_some_and(|last| *last != b';') {
-            qos.user_data.push(b';');
-        }
+        remove_entries(qos, &[SITE_KEY, POINT_KEY]);
         qos.user_data.extend(format!("{SITE_KEY}{};", escape(&self.site)).bytes());
         if !self.point.is_empty() {
             qos.user_data.extend(format!("{POINT_KEY}{};", escape(&self.point)).bytes());
@@ -86,12 +87,59 @@ impl Origin {
 
     /// Takes the origin out of the USER_DATA, and leaves the rest.
     pub fn remove(qos: &mut Qos) {
-        let is_origin = |entry: &[u8]| {
-            entry.starts_with(SITE_KEY.as_bytes()) || entry.starts_with(POINT_KEY.as_bytes())
-        };
-        let entries = qos.user_data.split_inclusive(|byte| *byte == b';');
-        qos.user_data = entries.filter(|entry| !is_origin(entry)).flatten().copied().collect();
+        qos.user_data = without_entries(&qos.user_data, &[SITE_KEY, POINT_KEY, RECORDING_KEY]);
     }
+}
+
+/// Identifies the folder of a recording among all that programs on a bus may have open.
+///
+/// A writer with an [`Origin`] announces it if that recording has its samples anyway: a replay of
+/// the recording, or a bridge that hands its samples over. The folder's recorder then leaves them
+/// out.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordingMark(String);
+
+impl RecordingMark {
+    /// Containers may see the folder under different paths, so the mark does not depend on that.
+    pub fn of_folder(dir: &Path) -> std::io::Result<Self> {
+        let folder = std::fs::metadata(dir)?;
+        let created = folder.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        let created_ns = created.unwrap_or_default().as_nanos();
+        Ok(Self(format!("{:x}-{:x}-{created_ns:x}", folder.dev(), folder.ino())))
+    }
+
+    pub(crate) fn of(qos: &Qos) -> Option<Self> {
+        find_value(&qos.user_data, RECORDING_KEY).map(Self)
+    }
+
+    /// Adds this mark to the USER_DATA, in place of an earlier one.
+    pub fn announce(&self, qos: &mut Qos) {
+        remove_entries(qos, &[RECORDING_KEY]);
+        qos.user_data.extend(format!("{RECORDING_KEY}{};", self.0).bytes());
+    }
+}
+
+/// Tells the type of a writer from those of its participant's other writers on the topic, which in a
+/// bridge or a replay may have other versions. `None` if it has neither a hash nor another site.
+pub(crate) fn version_key(topic: &str, qos: &Qos) -> Option<String> {
+    let site = || Origin::of(qos).map(|origin| origin.site).filter(|site| !site.is_empty());
+    let version = qos.ros_type_hash().map(str::to_owned).or_else(site)?;
+    Some(format!("{topic}\n{version}"))
+}
+
+/// Removes the entries of some keys, and ends the last one that is left, so that another can follow.
+fn remove_entries(qos: &mut Qos, keys: &[&str]) {
+    qos.user_data = without_entries(&qos.user_data, keys);
+    if qos.user_data.last().is_some_and(|last| *last != b';') {
+        qos.user_data.push(b';');
+    }
+}
+
+fn without_entries(user_data: &[u8], keys: &[&str]) -> Vec<u8> {
+    let entries = user_data.split_inclusive(|byte| *byte == b';');
+    let kept = entries.filter(|entry| !keys.iter().any(|key| entry.starts_with(key.as_bytes())));
+    kept.flatten().copied().collect()
 }
 
 /// The value of the first entry that begins with `key`, which includes the `=`.
@@ -114,15 +162,19 @@ fn unescape(text: &str) -> String {
 /// in launch files, stays.
 pub fn point_at(site: &str, point: &str) -> String {
     let point = point.trim_start_matches('/');
-    let begins_with_site =
-        point.strip_prefix(site).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-    if begins_with_site {
+    if is_at(site, point) {
         point.to_owned()
     } else if point.is_empty() {
         site.to_owned()
     } else {
         format!("{site}/{point}")
     }
+}
+
+/// Whether a collection point is called `site` or `site/…`.
+#[doc(hidden)]
+pub fn is_at(site: &str, point: &str) -> bool {
+    point.strip_prefix(site).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// The point for a proxy writer whose keys name points that another site has, too. It makes
@@ -178,7 +230,7 @@ impl Participant {
         origin: &Origin,
     ) -> Result<RawWriter, BusError> {
         let writer = RawWriter::proxy(&self.core, topic, ty, qos, origin)?;
-        self.core.points.set_origin(writer.guid(), origin.clone());
+        self.core.points.set_origin(writer.guid(), origin.clone().into());
         Ok(writer)
     }
 
@@ -186,6 +238,12 @@ impl Participant {
     #[doc(hidden)]
     pub fn origin_of(&self, writer: &Guid) -> Option<Arc<Origin>> {
         self.core.origin(writer).map(|known| known.origin)
+    }
+
+    /// The recording that has a writer's samples anyway, as the writer announces.
+    #[doc(hidden)]
+    pub fn recording_of(&self, writer: &Guid) -> Option<RecordingMark> {
+        self.core.origin(writer)?.recording
     }
 
     /// The bridges that forward a topic to other sites, as far as discovery has found them.

@@ -21,12 +21,14 @@ use crate::error::ReplayError;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reach {
-    /// The topics that the recording did not get through a bridge. A warning names them before the
-    /// first sample.
+    /// All topics, and a warning names them before the first sample. But none if a recording has
+    /// samples of other sites: it may then have the commands that were sent to them, too.
     #[default]
     Bridged,
     /// No topic: the replay stays at this site.
     Local,
+    /// The topics that a recording did not get through a bridge, whatever else it has.
+    AcrossBridges,
 }
 
 impl Reach {
@@ -34,7 +36,7 @@ impl Reach {
     /// for no collection point.
     pub(crate) fn local_point(self) -> Option<&'static str> {
         match self {
-            Self::Bridged => None,
+            Self::Bridged | Self::AcrossBridges => None,
             Self::Local => Some(""),
         }
     }

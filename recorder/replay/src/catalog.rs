@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use tidewire_idl::TypeSupport;
-use tidewire_store::{TableName, TopicSummary};
+use tidewire_store::{TableName, TopicMeta, TopicSummary};
 use tidewire_types::line::Row;
 
 use crate::damage::Damage;
@@ -15,6 +15,7 @@ use crate::error::ReplayError;
 use crate::recordings::Recordings;
 use crate::reviews::is_review_table;
 use crate::rows::{readable_view, time_bounds};
+use crate::track::Track;
 
 /// A topic or table, of one recording or of several.
 pub(crate) struct RecordedSource {
@@ -24,6 +25,8 @@ pub(crate) struct RecordedSource {
     pub(crate) last: Option<i64>,
     /// This is never empty.
     pub(crate) occurrences: Vec<Occurrence>,
+    /// All descriptions that a topic has had.
+    pub(crate) descriptions: Vec<Arc<TopicMeta>>,
 }
 
 /// A source in one recording.
@@ -69,7 +72,22 @@ pub(crate) fn recorded_sources(
     let mut catalog = SourceCatalog::default();
     catalog.add_topics(recordings);
     catalog.add_tables(recordings, damage);
+    catalog.sources.retain_mut(|source| narrow_to_robot(source, recordings));
     catalog.sources
+}
+
+/// Gives a source the points and the first time of the selected robot, if there is one. Returns
+/// whether it has anything to play then.
+fn narrow_to_robot(source: &mut RecordedSource, recordings: &Recordings) -> bool {
+    let Some(points) = recordings.points() else { return true };
+    for occurrence in &mut source.occurrences {
+        if let SourceKind::Topic(summary) = &mut occurrence.kind {
+            Arc::make_mut(summary).points.retain(|point| points.contains(point));
+        }
+    }
+    let first = recordings.first_sample(&Track::new(source, &[]), None, None);
+    source.first = first.map(|sample| recordings.order().time(&sample.info));
+    source.first.is_some()
 }
 
 #[derive(Default)]
@@ -86,6 +104,7 @@ impl SourceCatalog {
                     name: topic.meta.name.clone(),
                     first: topic.first,
                     last: topic.last,
+                    descriptions: reader.types(&topic.meta.name),
                     occurrences: vec![Occurrence {
                         recording,
                         kind: SourceKind::Topic(Arc::new(topic)),
@@ -113,6 +132,7 @@ impl SourceCatalog {
                     name: table.title,
                     first: Some(first),
                     last: Some(last),
+                    descriptions: Vec::new(),
                     occurrences: vec![Occurrence {
                         recording,
                         kind: SourceKind::Table(table.name),
@@ -135,6 +155,7 @@ impl SourceCatalog {
         known.first = [known.first, source.first].into_iter().flatten().min();
         known.last = known.last.max(source.last);
         known.occurrences.extend(source.occurrences);
+        known.descriptions.extend(source.descriptions);
     }
 }
 

@@ -83,4 +83,9 @@ pub enum ReplayError {
         topic: String,
         source: WriteError,
     },
+    /// No sample has a collection point of the selected robot.
+    #[error(
+        "the recording has nothing of a robot {0:?}: `tidewire info` lists its collection points"
+    )]
+    UnknownRobot(String),
 }

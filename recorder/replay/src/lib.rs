@@ -75,6 +75,7 @@ mod selection;
 mod services;
 mod timeline;
 mod track;
+mod versions;
 
 pub use bridges::Reach;
 pub use controls::{Command, Controls};

@@ -182,6 +182,8 @@ pub struct RunOptions {
     pub topic_types: Vec<String>,
     /// Types whose topics are not played; overrides any selection.
     pub exclude_topic_types: Vec<String>,
+    /// Play only the samples of this robot: those whose collection point is `NAME` or `NAME/…`.
+    pub robot: Option<String>,
     /// Offer the services of `/rosbag2_player`, by which any node of the domain can control the
     /// replay.
     pub offers_services: bool,

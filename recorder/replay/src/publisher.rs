@@ -1,17 +1,20 @@
 //! The writers that play one track, which is a recorded topic or table.
 //!
-//! A writer has one QoS, one encoding and one collection point, but the samples of a track may
-//! differ in all three. So a [`Publisher`] has a writer for each combination. Those for the
-//! encoding of the first sample are created at the start, and any others when a sample needs them.
+//! A writer has one QoS, one encoding, one version of its type and one collection point, but the
+//! samples of a track may differ in all four. So a [`Publisher`] has a writer for each combination.
+//! Those for the encoding and the version of the first sample are created at the start, and any
+//! others when a sample needs them.
 //!
 //! An *offer* is the QoS of a recorded writer.
 
 use std::sync::Arc;
 
+use tidewire_bus::origin::RecordingMark;
 use tidewire_bus::{BusError, EndpointInfo, Participant, RawTopic, RawWriter, representation_of};
 use tidewire_idl::{Sample, TypeHandle};
 use tidewire_qos::policy::{DataRepresentation, Ownership};
 use tidewire_qos::{Qos, check};
+use tidewire_types::ros::type_hash;
 
 use crate::bridges::{Reach, create_writer};
 use crate::error::ReplayError;
@@ -37,6 +40,8 @@ pub(crate) struct WriterKind {
     pub(crate) offer: usize,
     /// A writer announces its representation, and some readers accept only one.
     pub(crate) representation: DataRepresentation,
+    /// The index in [`Track::versions`], or 0.
+    pub(crate) version: usize,
     /// The index in [`WriterPoints`].
     pub(crate) point: usize,
 }
@@ -56,6 +61,8 @@ pub(crate) struct Publisher<'a> {
     may_reset_policies: bool,
     /// Whether bridges must not forward its writers.
     pub(crate) is_local: bool,
+    /// Tells the recording's own recorder to leave the replay out.
+    mark: Option<RecordingMark>,
     points: WriterPoints,
     /// The kind of each of `writers`.
     kinds: Vec<WriterKind>,
@@ -70,12 +77,14 @@ impl<'a> Publisher<'a> {
         track: &'a Track,
         qos: &ReplayQos,
         reach: Reach,
+        mark: Option<&RecordingMark>,
     ) -> Result<Self, ReplayError> {
         let summary = TopicSummary {
             recorded: track.recorded_name.clone(),
             topic: track.topic.clone(),
             ..TopicSummary::default()
         };
+        let is_local = track.is_bridged || reach == Reach::Local;
         let mut publisher = Self {
             participant,
             track,
@@ -83,7 +92,8 @@ impl<'a> Publisher<'a> {
             may_withdraw_type: track.is_type_unconfirmed && !track.is_ros(),
             offers: qos.offers_for(track, participant),
             may_reset_policies: qos.is_as_recorded(),
-            is_local: track.is_bridged || reach == Reach::Local,
+            is_local,
+            mark: mark.filter(|_| is_local).cloned(),
             points: WriterPoints::new(&track.points, track.ty.as_deref()),
             kinds: Vec::new(),
             writers: Vec::new(),
@@ -97,7 +107,8 @@ impl<'a> Publisher<'a> {
     /// Creates the writers of one point, for all offers.
     fn open_offers(&mut self, point: usize) -> Result<(), ReplayError> {
         for offer in 0..self.offers.len() {
-            let kind = WriterKind { offer, representation: self.track.representation, point };
+            let Track { representation, first_version: version, .. } = *self.track;
+            let kind = WriterKind { offer, representation, version, point };
             if self.find(kind).is_none() {
                 self.open(kind)?;
             }
@@ -112,7 +123,8 @@ impl<'a> Publisher<'a> {
         }
 
         // So far there are only the writers of the shared point, which stays in any case.
-        let writers_per_point = self.writers.len();
+        let versions = self.track.versions.as_ref().map_or(1, |versions| versions.types().len());
+        let writers_per_point = self.writers.len() * versions;
         let own_points = self.room_for_point_writers() / writers_per_point;
         let shared = self.points.truncate(1 + own_points);
         for point in SHARED_POINT + 1..self.points.count() {
@@ -142,6 +154,7 @@ impl<'a> Publisher<'a> {
         WriterKind {
             offer: self.track.offer_of(&sample.info.writer),
             representation: representation(&sample.payload),
+            version: self.track.version_of(&sample.info.writer),
             point: self.points.index_of(&sample.info.point),
         }
     }
@@ -151,10 +164,9 @@ impl<'a> Publisher<'a> {
         let writer = self.create(kind)?;
 
         // With EXCLUSIVE ownership, the writers of the two encodings compete for each instance.
-        let has_other_encoding = self
-            .kinds
-            .iter()
-            .any(|existing| existing.offer == kind.offer && existing.point == kind.point);
+        let has_other_encoding = self.kinds.iter().any(|existing| {
+            WriterKind { representation: kind.representation, ..*existing } == kind
+        });
         if has_other_encoding && self.offers[kind.offer].ownership == Ownership::Exclusive {
             tracing::warn!(
                 topic = %self.track.topic,
@@ -168,15 +180,25 @@ impl<'a> Publisher<'a> {
     }
 
     fn create(&mut self, kind: WriterKind) -> Result<RawWriter, ReplayError> {
-        let WriterKind { offer, representation, point } = kind;
+        let WriterKind { offer, representation, version, point } = kind;
         let local_point = self.is_local.then(|| self.points.announced(point));
         let Track { topic, type_name, keyed, .. } = self.track;
         let raw = RawTopic::new(topic, type_name, *keyed);
 
+        let own_version = self.track.versions.as_ref().map(|versions| &versions.types()[version]);
+        let own_hash = own_version.and_then(|ty| type_hash(ty));
+        let ty = own_version.or(self.ty.as_ref());
+
         loop {
-            let qos =
+            let mut qos =
                 Qos { data_representation: vec![representation], ..self.offers[offer].clone() };
-            let result = create_writer(self.participant, &raw, self.ty.as_ref(), &qos, local_point);
+            if let Some(hash) = own_hash.as_ref().filter(|_| self.participant.announces_data()) {
+                qos.set_ros_type_hash(hash);
+            }
+            if let Some(mark) = &self.mark {
+                mark.announce(&mut qos);
+            }
+            let result = create_writer(self.participant, &raw, ty, &qos, local_point);
 
             // Each retry resets another policy, so the loop ends.
             if self.may_reset_policies
@@ -226,6 +248,7 @@ impl<'a> Publisher<'a> {
         self.kinds.iter().position(|existing| {
             existing.point == kind.point
                 && existing.representation == kind.representation
+                && existing.version == kind.version
                 && (existing.offer == kind.offer
                     || self.offers[existing.offer] == self.offers[kind.offer])
         })

@@ -5,11 +5,13 @@
 
 use std::iter::Peekable;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use tidewire_bus::origin::is_at;
 use tidewire_idl::Sample;
 use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::TierAccess;
-use tidewire_store::{Order, StoreError, StoreReader};
+use tidewire_store::{Order, StoreError, StoreReader, TopicMeta};
 
 use crate::error::ReplayError;
 use crate::options::{ReplayOptions, matches_any};
@@ -24,6 +26,8 @@ struct OpenRecording {
 /// The recordings to play. Each is identified by its index: first `dir`, then those of `with`.
 pub(crate) struct Recordings {
     recordings: Vec<OpenRecording>,
+    /// The only robot to read, and its collection points.
+    robot: Option<(String, Vec<String>)>,
 }
 
 impl Recordings {
@@ -43,9 +47,34 @@ impl Recordings {
             recordings.push(OpenRecording { dir: dir.clone(), reader });
         }
 
-        let mut opened = Self { recordings };
+        let mut opened = Self { recordings, robot: None };
         opened.choose_order(options);
         Ok(opened)
+    }
+
+    /// Reads only one robot's samples from now on.
+    pub(crate) fn select_robot(&mut self, robot: &str) {
+        let topics = self.readers().flat_map(StoreReader::topics);
+        let mut points: Vec<String> = topics.flat_map(|topic| topic.points).collect();
+        points.retain(|point| is_at(robot, point));
+        // The points of tables are not listed, so these two stand for them.
+        points.extend([robot.to_owned(), format!("{robot}/")]);
+        points.sort();
+        points.dedup();
+        self.robot = Some((robot.to_owned(), points));
+    }
+
+    pub(crate) fn robot(&self) -> Option<&str> {
+        self.robot.as_ref().map(|(robot, _)| robot.as_str())
+    }
+
+    /// The collection points to read, or `None` for all.
+    pub(crate) fn points(&self) -> Option<&[String]> {
+        self.robot.as_ref().map(|(_, points)| &points[..])
+    }
+
+    pub(crate) fn have_other_sites(&self) -> bool {
+        self.readers().flat_map(StoreReader::topics).any(|topic| topic.meta.is_bridged())
     }
 
     /// Sets the order that the options name. By default it is that of reception if a topic of ROS 2
@@ -97,18 +126,26 @@ impl Recordings {
         for (recording, OpenRecording { dir, reader }) in self.recordings.iter().enumerate() {
             let mut sources = Vec::new();
             let mut track_of_source = Vec::new();
+            let mut versions_of_source = Vec::new();
             for (track_index, track) in tracks.clone() {
                 for source in track.sources_in(recording) {
                     sources.push(source.clone());
                     track_of_source.push(track_index);
+                    versions_of_source.push(track.versions.clone());
                 }
             }
             if sources.is_empty() {
                 continue;
             }
 
-            let selection = Selection { sources, points: None, start, end };
-            let timeline = Timeline::new(reader, &selection)
+            let selection =
+                Selection { sources, points: self.points().map(<[_]>::to_vec), start, end };
+            let note_version = move |source: usize, meta: &Arc<TopicMeta>, sample: &mut Sample| {
+                if let Some(versions) = &versions_of_source[source] {
+                    versions.note(sample.info.writer, meta);
+                }
+            };
+            let timeline = Timeline::rewritten(reader, &selection, note_version)
                 .map_err(|source| ReplayError::Store { dir: dir.clone(), source })?;
             inputs.push(RecordingTimeline { track_of_source, timeline: timeline.peekable() });
         }

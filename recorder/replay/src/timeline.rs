@@ -3,13 +3,14 @@
 //! The store merges the topics by itself. The rows of tables are sorted and encoded as samples on a
 //! thread, in *windows* that each cover a range of time. [`Timeline`] merges those two streams.
 
-use std::iter::{Peekable, empty};
+use std::iter::{Peekable, empty, from_fn};
 use std::panic::resume_unwind;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::{JoinHandle, spawn};
 
 use tidewire_idl::Sample;
-use tidewire_store::{Order, StoreError, StoreReader, TableName};
+use tidewire_store::{Order, StoreError, StoreReader, TableName, TopicMeta};
 
 use crate::rows::{RowWindow, RowWindows, TableSource, time_bounds};
 
@@ -49,7 +50,8 @@ impl Source {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
     pub sources: Vec<Source>,
-    /// The collection points to read, or `None` for all.
+    /// The collection points to read, or `None` for all. In tables, `site/` stands for all that begin
+    /// so.
     pub points: Option<Vec<String>>,
     /// The first time in the reader's order, in ns since the Unix epoch.
     pub start: Option<i64>,
@@ -106,8 +108,19 @@ impl Timeline {
     /// # Errors
     /// [`StoreError::UnknownTopic`], which lists the known names.
     pub fn new(reader: &StoreReader, selection: &Selection) -> Result<Self, StoreError> {
+        Self::rewritten(reader, selection, |_, _, _| {})
+    }
+
+    /// Like [`Self::new`], and lets `rewrite` change each sample of a topic. It also gets the index
+    /// of the source, and the description that the sample was recorded with.
+    #[doc(hidden)]
+    pub fn rewritten(
+        reader: &StoreReader,
+        selection: &Selection,
+        rewrite: impl FnMut(usize, &Arc<TopicMeta>, &mut Sample) + 'static,
+    ) -> Result<Self, StoreError> {
         Ok(Self {
-            topics: topic_samples(reader, selection)?.peekable(),
+            topics: topic_samples(reader, selection, rewrite)?.peekable(),
             tables: table_samples(reader, selection).peekable(),
             order: reader.order(),
         })
@@ -135,7 +148,11 @@ fn sort_time(item: &TimelineItem, order: Order) -> i64 {
     }
 }
 
-fn topic_samples(reader: &StoreReader, selection: &Selection) -> Result<ItemStream, StoreError> {
+fn topic_samples(
+    reader: &StoreReader,
+    selection: &Selection,
+    mut rewrite: impl FnMut(usize, &Arc<TopicMeta>, &mut Sample) + 'static,
+) -> Result<ItemStream, StoreError> {
     let mut topics = Vec::new();
     let mut source_of_topic = Vec::new();
     for (index, source) in selection.sources.iter().enumerate() {
@@ -149,11 +166,17 @@ fn topic_samples(reader: &StoreReader, selection: &Selection) -> Result<ItemStre
         return Ok(Box::new(empty()));
     }
 
-    let merged =
+    let mut merged =
         reader.merged_at(&topics, selection.points.as_deref(), selection.start, selection.end)?;
-    Ok(Box::new(merged.map(move |item| {
-        let (topic, sample) = item?;
-        Ok((source_of_topic[topic], sample))
+    Ok(Box::new(from_fn(move || {
+        let item = merged.next()?;
+        Some(item.map(|(topic, mut sample)| {
+            let source = source_of_topic[topic];
+            if let Some(meta) = merged.last_type() {
+                rewrite(source, meta, &mut sample);
+            }
+            (source, sample)
+        }))
     })))
 }
 

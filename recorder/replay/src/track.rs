@@ -15,6 +15,7 @@ use tidewire_types::line::Row;
 use crate::catalog::{Occurrence, RecordedSource, SourceKind};
 use crate::options::Remap;
 use crate::timeline::Source;
+use crate::versions::TypeVersions;
 
 /// The index of a track in the replay's plan, and one of its samples.
 pub(crate) type TrackSample = (usize, Sample);
@@ -29,6 +30,10 @@ pub(crate) struct Track {
     pub(crate) keyed: bool,
     /// The type to announce.
     pub(crate) ty: Option<TypeHandle>,
+    /// Where this is set, writers announce these types instead.
+    pub(crate) versions: Option<Arc<TypeVersions>>,
+    /// The index of the version of the first sample that is played.
+    pub(crate) first_version: usize,
     /// Whether the recorded writers may have announced another type. Imports and earlier releases
     /// do not record that.
     pub(crate) is_type_unconfirmed: bool,
@@ -89,6 +94,8 @@ impl Track {
             type_name: meta.type_name.clone(),
             keyed: meta.keyed,
             ty: writer_type(meta, is_type_announced),
+            versions: TypeVersions::of(&source.descriptions, &meta.type_name).map(Arc::new),
+            first_version: 0,
             is_type_unconfirmed: is_type_announced.is_none(),
             // The plan replaces this by the encoding of the first sample, if there is one.
             representation: offers[0].representations()[0],
@@ -108,6 +115,8 @@ impl Track {
             type_name: Row::TYPE_NAME.to_owned(),
             keyed: true,
             ty: Some(Row::descriptor()),
+            versions: None,
+            first_version: 0,
             is_type_unconfirmed: false,
             offers: vec![Qos::reliable()],
             offers_by_recording: Vec::new(),
@@ -135,6 +144,12 @@ impl Track {
 
     pub(crate) fn is_topic_in(&self, recording: usize) -> bool {
         !self.is_table() && self.sources_in(recording).next().is_some()
+    }
+
+    /// The index of a recorded writer's version of the type.
+    #[inline]
+    pub(crate) fn version_of(&self, writer: &Guid) -> usize {
+        self.versions.as_ref().map_or(0, |versions| versions.index_of(writer))
     }
 
     /// The index in `offers` of the offer that a recorded writer made.

@@ -1,17 +1,19 @@
 //! Tests which replayed topics a bridge would forward, and that samples of other sites keep their
-//! collection points. Each recording has one topic, with one sample for each writer.
+//! collection points. Each recording has one topic.
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
 use tidewire_bus::origin::Origin;
 use tidewire_bus::{Backend, Participant, RawTopic, Transports, testing};
-use tidewire_idl::{Guid, SampleInfo};
+use tidewire_idl::{Guid, SampleInfo, TypeRegistry};
 use tidewire_qos::{Duration, Qos};
 use tidewire_replay::{Reach, ReplayError, ReplayOptions, Summary};
 use tidewire_store::{Store, TopicMeta};
 
-use crate::common::{MS, START, TIMEOUT, listen, number_payload, player_and_listener, sample};
+use crate::common::{
+    MS, START, TIMEOUT, keep_all, listen, number_in, number_payload, player_and_listener, sample,
+};
 
 const TOPIC: &str = "rt/rosout";
 
@@ -181,4 +183,58 @@ fn on_rustdds_nothing_is_sent_if_a_bridge_on_another_host_would_forward_it() {
         assert!(error.to_string().contains("--dds cyclone"), "{error}");
     }
     assert!(reader.take().unwrap().is_none());
+}
+
+#[test]
+fn each_version_of_a_type_is_played_by_a_writer_that_announces_it() {
+    const TYPE_NAME: &str = "drive::msg::dds_::Motor_";
+    let versions = ["octet speed;", "octet celsius; octet speed;"].map(|members| {
+        let mut types = TypeRegistry::new();
+        let idl = format!(
+            "module drive {{ module msg {{ module dds_ {{ @final struct Motor_ {{ {members} }}; }}; }}; }};"
+        );
+        types.add_str("motor.idl", &idl).unwrap();
+        types.get(TYPE_NAME).unwrap()
+    });
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), Default::default()).unwrap();
+    for index in 0..4u8 {
+        let descriptor = Some((*versions[usize::from(index % 2)]).clone());
+        let meta = TopicMeta { descriptor, ..TopicMeta::raw("rt/motor", TYPE_NAME) };
+        let payload = vec![0, 1, 0, 0, index, 0, 0, 0];
+        let mut sample = sample("base", index.into(), START + i64::from(index) * MS, payload);
+        sample.info.reception_time = sample.info.source_time;
+        sample.info.writer = Guid([index % 2; 16]);
+        store.append(store.register_topic(&meta).unwrap(), &sample).unwrap();
+    }
+    store.close().unwrap();
+
+    let (player, listener) = player_and_listener();
+    let topic = RawTopic::new("rt/motor", TYPE_NAME, false);
+    let reader = listener.raw_reader(&topic, &keep_all()).unwrap();
+    std::thread::scope(|scope| {
+        scope.spawn(|| play(&player, dir.path(), Reach::Local).unwrap());
+        // A local replay keeps its writers until all their samples are taken.
+        let deadline = std::time::Instant::now() + TIMEOUT;
+        let writers = loop {
+            assert!(std::time::Instant::now() < deadline, "the second writer is missing");
+            let mut topics = listener.topics();
+            topics.retain(|topic| topic.name == "rt/motor" && topic.writers.len() == 2);
+            match topics.pop() {
+                Some(topic) => break topic.writers,
+                None => std::thread::yield_now(),
+            }
+        };
+        let types: Vec<_> = writers
+            .iter()
+            .map(|writer| (writer.guid, listener.writer_type("rt/motor", writer, TIMEOUT).unwrap()))
+            .collect();
+
+        for _ in 0..4 {
+            let sample = reader.recv_timeout(TIMEOUT).unwrap().unwrap();
+            let (_, ty) = types.iter().find(|(writer, _)| *writer == sample.info.writer).unwrap();
+            assert!(ty.is_same(&versions[usize::from(number_in(&sample.payload) % 2)]));
+        }
+        assert!(reader.take().unwrap().is_none());
+    });
 }

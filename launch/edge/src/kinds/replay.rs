@@ -77,9 +77,15 @@ params::declare! {
         /// Rename a topic: `from:=to`
         #[arg(short = 'm', long, num_args = 1.., value_name = "FROM:=TO")]
         pub remap: Vec<String> => optional(List(&Text)),
-        /// Keep all topics from bridges, not only those that were recorded from other sites
+        /// Play only the samples of this robot, whose collection points are NAME or NAME/…
+        #[arg(long, value_name = "NAME")]
+        pub robot: Option<String> => optional(Text),
+        /// Keep all topics from bridges; the default if the recording has samples of other sites
         #[arg(long)]
         pub local: bool => optional(Bool),
+        /// Let bridges forward the topics that were recorded from this site, such as commands to robots
+        #[arg(long, conflicts_with = "local")]
+        pub across_bridges: bool => optional(Bool),
         /// Keep the recorded source timestamps
         #[arg(long)]
         pub keep_timestamps: bool => optional(Bool),
@@ -108,9 +114,14 @@ params::declare! {
     }
 }
 
-/// Whether bridges may forward the replayed topics to other sites, from the value of `local`.
-pub fn reach(is_local: bool) -> Reach {
-    if is_local { Reach::Local } else { Reach::Bridged }
+/// Whether bridges may forward the replayed topics to other sites. If both keys are set, the safe
+/// one counts.
+pub fn reach(local: bool, across_bridges: bool) -> Reach {
+    match (local, across_bridges) {
+        (true, _) => Reach::Local,
+        (false, true) => Reach::AcrossBridges,
+        (false, false) => Reach::Bridged,
+    }
 }
 
 /// What the recordings of a replay have to be opened with, so that their tiers are read.
@@ -127,16 +138,20 @@ pub fn tier_access(options: &ReplayOptions) -> anyhow::Result<TierAccess> {
 #[serde(default)]
 struct RunParams {
     local: bool,
+    across_bridges: bool,
+    robot: Option<String>,
     topic_types: Vec<String>,
     exclude_topic_types: Vec<String>,
 }
 
 impl RunParams {
-    const KEYS: [&str; 3] = ["local", "topic_types", "exclude_topic_types"];
+    const KEYS: [&str; 5] =
+        ["local", "across_bridges", "robot", "topic_types", "exclude_topic_types"];
 
     fn into_options(self) -> RunOptions {
         let mut options = RunOptions::default();
-        options.reach = reach(self.local);
+        options.reach = reach(self.local, self.across_bridges);
+        options.robot = self.robot;
         options.topic_types = self.topic_types;
         options.exclude_topic_types = self.exclude_topic_types;
         options

@@ -11,8 +11,8 @@ use tidewire_transport::dds::{DdsEvent, DdsStatus};
 
 use super::core::ParticipantCore;
 use super::discovery::{Event, to_event};
+use super::points::KnownOrigin;
 use crate::backend::DdsParticipant;
-use crate::origin::Origin;
 
 /// How many events a subscriber may fall behind before it misses some.
 const EVENT_BACKLOG: usize = 4096;
@@ -65,7 +65,7 @@ impl ParticipantCore {
                 self.points.forget_name(&participant.prefix);
             }
             DdsEvent::WriterFound(writer) => {
-                if let Some(origin) = Origin::of(&writer.qos) {
+                if let Some(origin) = KnownOrigin::of(&writer.qos) {
                     self.points.set_origin(writer.guid, origin);
                 }
             }

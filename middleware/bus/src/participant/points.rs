@@ -11,13 +11,14 @@ use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 use tidewire_idl::Guid;
+use tidewire_qos::Qos;
 use tidewire_shm::ShmDomain;
 use tidewire_text::hex;
 use tidewire_transport::Prefix;
 
 use super::core::ParticipantCore;
 use crate::backend::DdsParticipant;
-use crate::origin::{BRIDGE_PREFIX, Origin};
+use crate::origin::{BRIDGE_PREFIX, Origin, RecordingMark};
 
 /// How long the fallback name is cached. A participant's first messages may arrive before its name.
 const FALLBACK_NAME_TTL: Duration = Duration::from_millis(100);
@@ -52,7 +53,7 @@ impl ParticipantCore {
     }
 
     /// Asks discovery for the origin of `writer`. Shared memory returns those of all its writers.
-    fn discover_origins(&self, writer: &Guid) -> Vec<(Guid, Option<Origin>)> {
+    fn discover_origins(&self, writer: &Guid) -> Vec<(Guid, Option<KnownOrigin>)> {
         let prefix = writer.prefix();
         // This participant's proxy writers enter the cache when they are created.
         if prefix == self.prefix {
@@ -62,7 +63,7 @@ impl ParticipantCore {
             && shm.is_local(&prefix)
         {
             let writers = shm.endpoints().into_iter().filter(|endpoint| endpoint.writer);
-            return writers.map(|writer| (writer.guid, Origin::of(&writer.qos))).collect();
+            return writers.map(|writer| (writer.guid, KnownOrigin::of(&writer.qos))).collect();
         }
 
         let Some(dds) = &self.dds else { return Vec::new() };
@@ -70,7 +71,7 @@ impl ParticipantCore {
         let begun = Instant::now();
         loop {
             let discovered = dds.with_discovered(|known| {
-                known.writers.get(writer).map(|endpoint| Origin::of(&endpoint.qos))
+                known.writers.get(writer).map(|endpoint| KnownOrigin::of(&endpoint.qos))
             });
             if let Some(origin) = discovered {
                 return vec![(*writer, origin)];
@@ -99,12 +100,20 @@ pub(crate) struct PointCache {
 pub(crate) struct KnownOrigin {
     pub origin: Arc<Origin>,
     pub point: Option<Arc<str>>,
+    pub recording: Option<RecordingMark>,
+}
+
+impl KnownOrigin {
+    pub fn of(qos: &Qos) -> Option<Self> {
+        let origin = Origin::of(qos)?;
+        Some(Self { recording: RecordingMark::of(qos), ..origin.into() })
+    }
 }
 
 impl From<Origin> for KnownOrigin {
     fn from(origin: Origin) -> Self {
         let point = (!origin.point.is_empty()).then(|| origin.point.as_str().into());
-        Self { origin: Arc::new(origin), point }
+        Self { origin: Arc::new(origin), point, recording: None }
     }
 }
 
@@ -167,8 +176,8 @@ impl PointCache {
         self.version.fetch_add(1, Ordering::Release);
     }
 
-    pub fn set_origin(&self, writer: Guid, origin: Origin) {
-        self.origins.write().insert(writer, Some(origin.into()));
+    pub fn set_origin(&self, writer: Guid, origin: KnownOrigin) {
+        self.origins.write().insert(writer, Some(origin));
         self.version.fetch_add(1, Ordering::Release);
     }
 
@@ -177,7 +186,7 @@ impl PointCache {
     pub fn origin(
         &self,
         writer: &Guid,
-        look_up: impl FnOnce() -> Vec<(Guid, Option<Origin>)>,
+        look_up: impl FnOnce() -> Vec<(Guid, Option<KnownOrigin>)>,
     ) -> Option<KnownOrigin> {
         if let Some(known) = self.origins.read().get(writer) {
             return known.clone();
@@ -188,7 +197,7 @@ impl PointCache {
             origins.clear();
         }
         for (guid, origin) in found {
-            origins.entry(guid).or_insert_with(|| origin.map(KnownOrigin::from));
+            origins.entry(guid).or_insert(origin);
         }
         origins.get(writer).cloned().flatten()
     }

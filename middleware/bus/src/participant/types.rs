@@ -13,6 +13,7 @@ use tidewire_qos::names::is_ros;
 
 use super::{EndpointInfo, Participant, TopicInfo};
 use crate::error::BusError;
+use crate::origin::version_key;
 use crate::type_offers;
 
 impl Participant {
@@ -137,7 +138,9 @@ impl Participant {
 
     fn local_type(&self, topic: &str, writer: &EndpointInfo) -> Option<TypeHandle> {
         let shm = self.core.shm.as_ref()?;
-        shm.announced_type(&writer.guid.prefix(), topic, &writer.type_name).map(Arc::new)
+        let find = |key: &str| shm.announced_type(&writer.guid.prefix(), key, &writer.type_name);
+        let own_version = version_key(topic, &writer.qos).and_then(|key| find(&key));
+        own_version.or_else(|| find(topic)).map(Arc::new)
     }
 }
 

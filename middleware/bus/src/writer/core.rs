@@ -24,6 +24,7 @@ use crate::backend::DdsWriter;
 use crate::deadline::DeadlineTracker;
 use crate::error::BusError;
 use crate::liveliness::Lease;
+use crate::origin::version_key;
 use crate::participant::{OwnEndpoint, OwnWriter, ParticipantCore};
 use crate::status::EndpointStatuses;
 use crate::support::{self, EndpointRole};
@@ -126,6 +127,9 @@ impl WriterCore {
         durable::check(participant, &spec, "a writer")?;
         if let (Some(shm), Some(ty)) = (&participant.shm, &spec.ty) {
             shm.announce_type(&spec.topic, ty)?;
+            if let Some(version) = version_key(&spec.topic, &spec.qos) {
+                shm.announce_type(&version, ty)?;
+            }
         }
         let dds = match &participant.dds {
             Some(dds) => Some(dds.writer(&spec)?),

@@ -51,6 +51,11 @@ impl Plan {
         options.check()?;
         let mut damage = Damage::default();
         let recorded = recorded_sources(recordings, &mut damage);
+        if let Some(robot) = recordings.robot()
+            && recorded.is_empty()
+        {
+            return Err(ReplayError::UnknownRobot(robot.to_owned()));
+        }
 
         let selection = TopicSelection::new(options, run_options)?;
         check_named_topics(&recorded, options)?;
@@ -85,12 +90,13 @@ impl Plan {
         };
 
         let mut plan = Self { tracks, qos, latched, damage, times, clock_hz };
-        plan.choose_representations(recordings);
+        plan.choose_first_writers(recordings);
         Ok(plan)
     }
 
-    /// Gives each topic the encoding of its first sample, so that it starts with the right writer.
-    fn choose_representations(&mut self, recordings: &Recordings) {
+    /// Gives each topic the encoding and the version of its first sample, so that it starts with the
+    /// right writer.
+    fn choose_first_writers(&mut self, recordings: &Recordings) {
         let start = Some(self.times.start);
         let end = self.times.exclusive_end();
         for (index, track) in self.tracks.iter_mut().enumerate() {
@@ -100,11 +106,13 @@ impl Plan {
 
             let first_latched =
                 self.latched.iter().find(|(latched_track, _)| *latched_track == index);
-            let encoding = match first_latched {
-                Some((_, sample)) => encoding_of(sample),
-                None => recordings.first_sample(track, start, end).as_ref().and_then(encoding_of),
+            let first = match first_latched {
+                Some((_, sample)) => Some(sample.clone()),
+                None => recordings.first_sample(track, start, end),
             };
-            if let Some(encoding) = encoding {
+            let Some(first) = first else { continue };
+            track.first_version = track.version_of(&first.info.writer);
+            if let Some(encoding) = encoding_of(&first) {
                 track.representation = encoding;
             }
         }

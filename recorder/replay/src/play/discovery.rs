@@ -83,8 +83,8 @@ impl Player<'_> {
         });
     }
 
-    /// Opens another writer of a track in the middle of the replay, for another encoding, and
-    /// returns its index. The recorded time stands still until its readers match.
+    /// Opens another writer of a track in the middle of the replay, for another encoding or version,
+    /// and returns its index. The recorded time stands still until its readers match.
     pub(super) fn open_writer(
         &mut self,
         track: usize,

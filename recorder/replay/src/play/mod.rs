@@ -13,6 +13,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use tidewire_bus::Participant;
+use tidewire_bus::origin::RecordingMark;
 use tidewire_capture::latency::Histogram;
 use tidewire_store::volumes::TierAccess;
 use timer_slack::TimerSlackGuard;
@@ -84,10 +85,17 @@ pub fn run_with_options(
     stop: &AtomicBool,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Summary, ReplayError> {
-    let recordings = Recordings::open(options, run_options.tier.unwrap_or_else(default_tier))?;
+    let mut recordings = Recordings::open(options, run_options.tier.unwrap_or_else(default_tier))?;
+    if let Some(robot) = &run_options.robot {
+        recordings.select_robot(robot);
+    }
     let plan = Plan::new(&recordings, options, run_options)?;
 
-    let mut player = Player::new(participant, &plan, options, run_options.reach, stop, progress)?;
+    let reach = match run_options.reach {
+        Reach::Bridged if recordings.have_other_sites() => Reach::Local,
+        reach => reach,
+    };
+    let mut player = Player::new(participant, &plan, options, reach, stop, progress)?;
     if run_options.offers_services {
         player.controller.offer_services(participant);
     }
@@ -131,10 +139,11 @@ impl<'a> Player<'a> {
         stop: &'a AtomicBool,
         progress: &'a mut dyn FnMut(Progress),
     ) -> Result<Self, ReplayError> {
+        let mark = RecordingMark::of_folder(&options.dir).ok();
         let publishers = plan
             .tracks
             .iter()
-            .map(|track| Publisher::new(participant, track, &plan.qos, reach))
+            .map(|track| Publisher::new(participant, track, &plan.qos, reach, mark.as_ref()))
             .collect::<Result<Vec<_>, _>>()?;
         let written = written_topics(&publishers, plan, options, reach);
         Ok(Self {

@@ -126,8 +126,13 @@ impl RowWindow {
 
         let mut series = view.series_in(&self.times);
         if let Some(points) = &scan.points {
-            series
-                .retain(|series| points.iter().any(|point| point == table.tags.point_of(*series)));
+            series.retain(|series| {
+                let own = table.tags.point_of(*series);
+                let selects = |point: &String| {
+                    point == own || (point.ends_with('/') && own.starts_with(point))
+                };
+                points.iter().any(selects)
+            });
         }
 
         for group in series.chunks(SERIES_PER_READ) {

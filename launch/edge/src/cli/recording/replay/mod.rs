@@ -196,7 +196,8 @@ fn remaps(args: &Args) -> Result<Vec<Remap>, Usage> {
 
 fn run_options(args: &Args, replay_options: &ReplayOptions) -> anyhow::Result<RunOptions> {
     let mut options = RunOptions::default();
-    options.reach = replay::reach(args.params.local);
+    options.reach = replay::reach(args.params.local, args.params.across_bridges);
+    options.robot.clone_from(&args.params.robot);
     options.topic_types.clone_from(&args.params.topic_types);
     options.exclude_topic_types.clone_from(&args.params.exclude_topic_types);
     options.offers_services = args.names.ros;
