@@ -10,7 +10,7 @@ use std::time::Duration;
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Backend, Participant, RawTopic, Transports, Writer, now_ns};
 use tidewire_qos::{Durability, History, Qos};
-use tidewire_tests::{Child, CommandOutput, Namespace, StopOnDrop, TIMEOUT, recorded, until};
+use tidewire_tests::{Child, CommandOutput, Namespace, Peer, StopOnDrop, TIMEOUT, recorded, until};
 use tidewire_types::event::Anomaly;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tidewire-edge");
@@ -308,4 +308,26 @@ fn a_recorder_without_writers_says_where_it_has_looked() {
     for part in ["by multicast on lo (127.0.0.1)", "(10.9.1.1)", "--interface"] {
         assert!(output.out.contains(part), "{output}");
     }
+}
+
+#[test]
+fn a_recorder_on_loopback_finds_cyclone_dds_on_its_own_host_and_on_no_other() {
+    let Some(robot) = Namespace::new() else { return };
+    let other_robot = robot.neighbour("10.9.1");
+    let domain = free_domain();
+    let dir = tempfile::tempdir().unwrap();
+    let folder = dir.path().display();
+    let _recorder = start(&robot, &format!("record -d {folder} --domain {domain} --interface lo"));
+
+    // With its default settings, Cyclone DDS uses the cable alone.
+    let publish = |host: &Namespace, topic: &str| {
+        let peer = Peer::python("peer.py");
+        let mut python = host.command(peer.get_program());
+        python.args(peer.get_args()).args(["pub", &domain.to_string(), topic, "Tick", "5"]);
+        Child::spawn(python.env_remove("CYCLONEDDS_URI").env("PYTHONDONTWRITEBYTECODE", "1"))
+    };
+    let _peers = [publish(&other_robot, "other"), publish(&robot, "own")];
+
+    until("the samples are recorded", || recorded::count(dir.path(), "own") == 5);
+    assert_eq!(recorded::count(dir.path(), "other"), 0);
 }

@@ -8,7 +8,7 @@
 //! *peers*, a fixed list of hosts. See `docs/decisions/0035-localhost-stays-local.md`.
 
 use std::fmt::Write as _;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use tidewire_transport::dds::{DdsOptions, DiscoveryRange};
 use tidewire_transport::rtps::{self, UNICAST_OFFSET};
@@ -144,6 +144,14 @@ fn peers_xml(options: &DdsOptions, range: Option<DiscoveryRange>) -> String {
         }
     }
     xml + "</Peers>"
+}
+
+/// One more address to call, as a fragment that follows a whole configuration.
+pub(crate) fn further_peer_xml(address: SocketAddr) -> String {
+    format!(
+        ",<CycloneDDS><Domain Id=\"any\"><Discovery><Peers><Peer Address=\"{address}\"/></Peers>\
+         </Discovery></Domain></CycloneDDS>"
+    )
 }
 
 /// Whether discovery is limited to this host and the named peers.

@@ -5,6 +5,7 @@
 //! chose, is part of its configuration. This file also routes Cyclone's log into ours.
 
 use std::ffi::{CStr, CString, c_void};
+use std::net::SocketAddr;
 use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -16,7 +17,7 @@ use parking_lot::Mutex;
 use tidewire_transport::dds::{DdsError, DdsOptions, DiscoveryRange};
 use tidewire_transport::rtps;
 
-use crate::config::{config_xml, is_local};
+use crate::config::{config_xml, further_peer_xml, is_local};
 use crate::error::{CycloneError, check};
 use crate::security::{self, SecurityFault};
 
@@ -37,7 +38,11 @@ impl CycloneDomain {
     ///
     /// Permissions are checked against the internal id, so a secured domain must use the one on the
     /// wire. A process can therefore have only one secured participant per domain.
-    pub fn new(options: &DdsOptions, range: Option<DiscoveryRange>) -> Result<Self, DdsError> {
+    pub fn new(
+        options: &DdsOptions,
+        range: Option<DiscoveryRange>,
+        relay: Option<SocketAddr>,
+    ) -> Result<Self, DdsError> {
         install_log_sink();
 
         let mut user_config = std::env::var("CYCLONEDDS_URI").unwrap_or_default();
@@ -49,8 +54,9 @@ impl CycloneDomain {
         if is_local(range) {
             user_config.clear();
         }
-        let xml = CString::new(config_xml(options, range, &user_config))
-            .map_err(|error| join_error(options, error))?;
+        let mut xml = config_xml(options, range, &user_config);
+        xml.extend(relay.map(further_peer_xml));
+        let xml = CString::new(xml).map_err(|error| join_error(options, error))?;
 
         let id = match options.security {
             Some(_) => u32::from(options.domain),

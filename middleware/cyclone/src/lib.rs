@@ -44,6 +44,7 @@ mod listener;
 mod lookahead;
 mod matches;
 mod name;
+mod neighbours;
 mod packer;
 mod participant;
 mod proxy_writer;

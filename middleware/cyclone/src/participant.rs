@@ -3,6 +3,7 @@
 //! Each participant has a Cyclone domain of its own, readers of the discovery topics, and an event
 //! thread that calls observers. An *entity* is Cyclone's handle of an object.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use crate::domain::{CycloneDomain, join_error};
 use crate::error::check;
 use crate::event::EventThread;
 use crate::farewell;
+use crate::neighbours::NeighbourRelay;
 use crate::qos::CQos;
 use crate::reader::DdsReader;
 use crate::security;
@@ -39,6 +41,7 @@ pub(crate) struct ParticipantEntity {
 /// What must outlive the participant's entity. The fields drop in this order, so that the event
 /// thread has ended before the domain is deleted.
 struct ParticipantResources {
+    _neighbours: Option<NeighbourRelay>,
     _discovery: DiscoveryReaders,
     _event_thread: EventThread,
     _domain: CycloneDomain,
@@ -85,7 +88,9 @@ impl DdsParticipant {
             return Err(DdsError::Domain(options.domain));
         }
         let qos = participant_qos(&options)?;
-        let domain = CycloneDomain::new(&options, range)?;
+        let neighbours = relay_neighbours(&options, range);
+        let relay = neighbours.as_ref().map(NeighbourRelay::peer_address);
+        let domain = CycloneDomain::new(&options, range, relay)?;
         let entity = create_participant(&options, &domain, &qos)?;
 
         let prefix = sys::guid_of_entity(entity).unwrap_or_default().prefix();
@@ -98,6 +103,7 @@ impl DdsParticipant {
         let discovery = DiscoveryReaders::start(entity, &shared)
             .map_err(|error| join_error(&options, error))?;
         owner.resources = Some(ParticipantResources {
+            _neighbours: neighbours,
             _discovery: discovery,
             _event_thread: event_thread,
             _domain: domain,
@@ -176,6 +182,23 @@ impl DdsParticipant {
         // SAFETY: the participant keeps its domain alive.
         unsafe { self.owner.shared.type_matching.refuses(writer, reader, timeout) }
     }
+}
+
+/// Only a participant that has nothing but loopback needs help to find the programs of its host.
+fn relay_neighbours(options: &DdsOptions, range: Option<DiscoveryRange>) -> Option<NeighbourRelay> {
+    let interfaces = &options.interfaces;
+    let is_on_loopback = !interfaces.is_empty() && interfaces.iter().all(IpAddr::is_loopback);
+    let keeps_apart = matches!(range, Some(DiscoveryRange::Loopback | DiscoveryRange::OnlyPeers));
+    if !is_on_loopback || keeps_apart {
+        return None;
+    }
+    NeighbourRelay::start(options.domain)
+        .inspect_err(|error| {
+            tracing::warn!(
+                "programs of this host that do not use the interface lo are not found: {error}"
+            );
+        })
+        .ok()
 }
 
 /// The participant's name and, under DDS Security, its validated credentials.

@@ -13,8 +13,8 @@ import time
 import rclpy
 from diagnostic_msgs.msg import DiagnosticArray
 from geometry_msgs.msg import Twist
-from nodes import await_subscribers, emit
 from sensor_msgs.msg import BatteryState, Image
+from steps import await_subscribers, emit
 from test_msgs.msg import BasicTypes
 
 PERIOD = 0.01
@@ -23,7 +23,8 @@ SLOW_DIVISOR = 10
 # No divisor of the model's hop, so that it is trained on windows of every phase.
 MESSAGES_PER_TURN = 23.7
 FAULTY_MESSAGES = 150
-WIDTH, HEIGHT = 160, 120
+# Small enough for the ring to keep every frame.
+WIDTH, HEIGHT = 80, 60
 # Deep enough that no message is lost while a subscriber gets no CPU.
 DEPTH = 5000
 
@@ -70,7 +71,11 @@ class Robot:
         spread = 2.0 if self.sent < self.faulty_until else 0.05
         speed = math.sin(angle) + self.noise.uniform(-0.05, 0.05)
         current = math.cos(angle) + self.noise.uniform(-spread, spread)
-        self.motor.publish(BasicTypes(float32_value=speed, float64_value=current))
+        message = BasicTypes(float32_value=speed, float64_value=current)
+        # Only a robot with the updated type has this field.
+        if hasattr(message, "celsius"):
+            message.celsius = 60.0
+        self.motor.publish(message)
 
     def publish_others(self, number):
         frame = Image(height=HEIGHT, width=WIDTH, step=WIDTH, encoding="mono8")

@@ -7,8 +7,8 @@ import time
 
 import rclpy
 from diagnostic_msgs.msg import DiagnosticArray
-from nodes import emit, until
 from sensor_msgs.msg import Temperature
+from steps import emit, until
 
 # The detector needs 150 messages before it reports an event.
 HEALTHY_MESSAGES = 400
@@ -54,7 +54,10 @@ def main():
     motor.publish(HEALTHY_CELSIUS, HEALTHY_MESSAGES)
     motor.publish(HOT_CELSIUS, HOT_MESSAGES)
     began = motor.next_status()
+    # The status is repeated while the anomaly lasts.
     ended = motor.next_status()
+    while ended["level"] != 0:
+        ended = motor.next_status()
     [theirs] = node.get_publishers_info_by_topic("/diagnostics")
     [ours] = node.get_subscriptions_info_by_topic("/diagnostics")
     emit("overheated", began=began, ended=ended, announced=str(theirs.topic_type_hash), own=str(ours.topic_type_hash))

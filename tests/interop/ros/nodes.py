@@ -5,7 +5,6 @@ Each prints JSON lines, the first with the event `ready`, and runs the commands 
 
 import array
 import contextlib
-import json
 import random
 import sys
 import threading
@@ -31,11 +30,11 @@ from rosgraph_msgs.msg import Clock
 from sensor_msgs.msg import Image, Imu, JointState
 from std_msgs.msg import String
 from std_srvs.srv import SetBool
+from steps import TIMEOUT, await_subscribers, emit, until
 from test_msgs.action import Fibonacci
 from test_msgs.msg import UnboundedSequences
 from tf2_msgs.msg import TFMessage
 
-TIMEOUT = 30
 LATCHED = QoSProfile(depth=1, durability=DurabilityPolicy.TRANSIENT_LOCAL)
 # Type, QoS, and how many messages the robot sends. Tidewire does not ship the type of /custom.
 TOPICS = {
@@ -46,12 +45,6 @@ TOPICS = {
     "/camera": (Image, 10, 5),
     "/tf_static": (TFMessage, LATCHED, 1),
 }
-PRINTING = threading.Lock()
-
-
-def emit(event, **fields):
-    with PRINTING:
-        print(json.dumps({"event": event, **fields}), flush=True)
 
 
 def plain(value):
@@ -88,13 +81,6 @@ def message(node, topic, number):
     return made
 
 
-def until(what, done):
-    end = time.monotonic() + TIMEOUT
-    while not done():
-        assert time.monotonic() < end, f"timed out waiting for {what}"
-        time.sleep(0.01)
-
-
 def result(future):
     until("a reply", future.done)
     return future.result()
@@ -104,12 +90,6 @@ def in_executor(function, *arguments):
     """Calls it on the thread that spins. From another thread, Jazzy drops a reply that arrives before its request is registered,
     and destroying a publisher can end the executor."""
     return result(rclpy.get_global_executor().create_task(function, *arguments))
-
-
-def await_subscribers(publishers, count=1):
-    until("subscribers", lambda: all(it.get_subscription_count() >= count for it in publishers))
-    # A match on this side does not mean that the subscriber has matched too, and ROS 2 cannot wait for that.
-    time.sleep(2)
 
 
 def await_acknowledgements(publishers):

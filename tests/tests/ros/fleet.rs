@@ -8,12 +8,13 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ffi::OsStr;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidewire_tests::{
-    Child, CommandOutput, Impairment, Mesh, Namespace, Peer, TIMEOUT, binary, edge_binary, root,
-    scratch, until, wait_for,
+    Child, CommandOutput, Impairment, Mesh, Namespace, Peer, TIMEOUT, binary, edge_binary, poll,
+    root, scratch, until,
 };
 
 use super::request;
@@ -25,6 +26,9 @@ const ROBOT_NAMES: [&str; 3] = ["robot1", "robot2", "robot3"];
 
 /// The index of the robot whose motor fails.
 const FAULTY: usize = 1;
+
+/// The index of the robot that has another version of the motor's message.
+const UPDATED: usize = 2;
 
 /// A robot's motor publishes at most this many messages in a second.
 const MESSAGES_PER_SECOND: u64 = 100;
@@ -144,13 +148,17 @@ impl<'a> Robot<'a> {
         let program =
             std::env::var_os("TIDEWIRE_ROBOT_BINARY").map_or_else(edge_binary, Into::into);
         let host = Host::new(&mesh.hosts[OFFICE + 1 + index], &program);
-        let file = "fleet-robot.yaml";
-        std::fs::copy(office.home.path().join(file), host.home.path().join(file)).unwrap();
+        for file in ["fleet-robot.yaml", &format!("{name}.pem")] {
+            std::fs::copy(office.home.path().join(file), host.home.path().join(file)).unwrap();
+        }
         let launcher = host.start(&up.replace(ROBOT_NAMES[0], name));
 
         let ros = Peer::ros_command("kilted", 0, &[]);
         let mut python = host.command(ros.get_program());
         python.envs(ros.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        if index == UPDATED {
+            use_updated_type(&mut python);
+        }
         python.arg("-B").arg(root().join("tests/interop/ros/fleet.py"));
         let node = Child::spawn(python.arg((index + 1).to_string()));
         node.send_line("start");
@@ -187,6 +195,25 @@ impl<'a> Robot<'a> {
         let sql = format!(r#"SELECT count(*) AS n FROM "/motor" WHERE point = '{}'"#, self.point());
         office.query(&sql)[0]["n"].as_u64().unwrap_or(0)
     }
+}
+
+/// Puts the updated message before that of the installed release.
+fn use_updated_type(python: &mut Command) {
+    let entries = |dir: &Path| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let packages_in = |libraries: &Path| {
+        let mut candidates = entries(libraries).map(|path| path.join("site-packages"));
+        candidates.find(|path| path.is_dir()).unwrap()
+    };
+    let prefix = Peer::ros_prefix("kilted");
+    let (updated, installed) = (prefix.join("updated/lib"), prefix.join("lib"));
+    let bundled = entries(&packages_in(&installed))
+        .filter(|path| path.extension().is_some_and(|ending| ending == "libs"));
+
+    python.env("PYTHONPATH", packages_in(&updated));
+    // The wheels would otherwise set the path themselves, in a random order.
+    python.env("_ROS_WHEELS_BOOTSTRAP_COMPLETE", "1");
+    let libraries = [updated, installed].into_iter().chain(bundled);
+    python.env("LD_LIBRARY_PATH", std::env::join_paths(libraries).unwrap());
 }
 
 /// Waits until the office has recorded what the robots have sent, and so many seconds more.
@@ -229,12 +256,19 @@ fn survive_an_outage(mesh: &Mesh, office: &Host<'_>, robots: &[Robot<'_>]) {
     await_recording(office, robots, 0);
 }
 
-/// Injects the fault, and waits until the robot is warned and the office has its camera's frames.
-/// Returns the incident's id.
-fn report_a_fault(office: &Host<'_>, robot: &Robot<'_>) -> String {
+/// Injects the fault during an outage, and waits until the robot is warned and the office has its
+/// camera's frames. Returns the incident's id.
+fn report_a_fault(mesh: &Mesh, office: &Host<'_>, robot: &Robot<'_>) -> String {
+    cut_links(mesh, true);
     let before = robot.request("fail");
     let known = before["statuses"].as_array().unwrap().len();
-    let warning = wait_for("the robot is warned", || {
+    // The warning will come later than a snapshot reaches back.
+    let goal = before["sent"].as_u64().unwrap() + 13 * MESSAGES_PER_SECOND;
+    until("the fault is long past", || robot.sent() >= goal);
+    cut_links(mesh, false);
+
+    // A link that was cut during an upload returns only when that send has timed out.
+    let warning = poll(2 * TIMEOUT, Duration::from_millis(50), "the robot is warned", || {
         let is_warning = |status: &Value| status["level"] == WARN || status["level"] == ERROR;
         let is_fault =
             |status: &Value| status["fields"].as_str().unwrap().contains("float64_value");
@@ -251,6 +285,11 @@ fn report_a_fault(office: &Host<'_>, robot: &Robot<'_>) -> String {
         robot.point()
     );
     until("the model has found the fault", || office.query(&sql)[0]["found"] == true);
+
+    // The model has also read the robot with the other version, up to its outage.
+    let sql =
+        "SELECT count(DISTINCT point) AS robots FROM anomaly WHERE model LIKE '%-relations/silent'";
+    until("the model has missed all robots", || office.query(sql)[0]["robots"] == 3);
 
     let frame = before["frame"].as_u64().unwrap();
     let frames = frame - FRAMES_AROUND_FAULT..=frame + FRAMES_AROUND_FAULT;
@@ -278,6 +317,10 @@ fn assert_recorded_once(office: &Host<'_>, robots: &[Robot<'_>]) {
     let sql = r#"SELECT point, count(*) AS messages, count(DISTINCT float64_value) AS currents
                  FROM "/motor" GROUP BY point ORDER BY point"#;
     assert_eq!(office.query(sql), json!(expected));
+
+    let sql = r#"SELECT DISTINCT point, celsius, abs(float32_value) < 2 AS is_speed FROM "/motor" ORDER BY point"#;
+    let of_robot = |(index, robot): (usize, &Robot<'_>)| json!({ "point": robot.point(), "celsius": (index == UPDATED).then_some(60.0), "is_speed": true });
+    assert_eq!(office.query(sql), Value::from_iter(robots.iter().enumerate().map(of_robot)));
 }
 
 /// Sends a robot a status. Once that has arrived, so has whatever the office sent before.
@@ -287,7 +330,7 @@ fn send_marker(office: &Host<'_>, robot: &str) {
     office.run(&format!("tidewire topic pub --ros {topic} '{status}' --once"));
 }
 
-/// Asserts that the guide's `replay` reaches no robot, and that one without `--local` does.
+/// Asserts that the guide's `replay` reaches no robot, and that one of an exported file does.
 fn replay_at_the_office(office: &Host<'_>, robots: &[Robot<'_>], replay: &str) {
     office.run("tidewire export -d office/recording --topic /robot2/diagnostics -o own.mcap");
     let played =
@@ -312,7 +355,7 @@ fn replay_at_the_office(office: &Host<'_>, robots: &[Robot<'_>], replay: &str) {
         assert!(!robot.has_repeated_status(), "the replay has reached {}", robot.name);
     }
 
-    // Without `--local` the office's own diagnostics cross, and the replay says so.
+    // Nothing shows that this file is an office's, so it crosses, and the replay says so.
     let replay = "tidewire replay --ros -d own.mcap --rate inf --json";
     office
         .run(replay)
@@ -335,6 +378,19 @@ fn assert_incident_has_camera_snapshot(shown: &str) {
     assert!(snapshot.contains("/camera") && snapshot.contains("robot2/"), "{shown}");
 }
 
+/// Runs `tests/dashboard/fleet.py` on the office's dashboard.
+fn look_at_the_dashboard(office: &Host<'_>, incident: &str) {
+    if Peer::program("chromium").is_none() {
+        return;
+    }
+    let script = Peer::python("../dashboard/fleet.py");
+    let mut python = office.command(script.get_program());
+    python.args(script.get_args());
+    python.envs(script.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    python.env("OFFICE_URL", "http://127.0.0.1:8080/").env("INCIDENT", incident);
+    CommandOutput::of(python.env("PYTHONDONTWRITEBYTECODE", "1")).succeeds();
+}
+
 fn assert_robots_got_only_their_own_statuses(robots: &[Robot<'_>]) {
     for robot in robots {
         for status in robot.statuses() {
@@ -352,6 +408,7 @@ fn the_fleet_guide_works_as_typed() {
 
     // Start the fleet. Only the office's bridge listens to the network.
     office.run(&guide.next("office", "init fleet"));
+    office.run(&guide.next("office", "fleet issue"));
     let office_launcher = office.start(&guide.next("office", "up fleet-office.yaml"));
     let up = guide.next("each robot", "tidewire-edge up fleet-robot.yaml");
     let robots = [0, 1, 2].map(|index| Robot::start(index, &mesh, &office, &up));
@@ -364,6 +421,9 @@ fn the_fleet_guide_works_as_typed() {
 
     survive_an_outage(&mesh, &office, &robots);
 
+    let listed = office.run(&guide.next("office", "fleet status")).out;
+    assert_eq!(listed.lines().filter(|line| line.contains(" up ")).count(), 3, "{listed}");
+
     let answers = office.run(&guide.next("office", "query")).out;
     assert_answers_cover_all_robots(&answers, &robots);
 
@@ -373,12 +433,21 @@ fn the_fleet_guide_works_as_typed() {
     let office_launcher = office.start(&guide.next("office", "model:=motor.twm"));
     // A detector takes a fault in its first three seconds for a new baseline.
     await_recording(&office, &robots, 4);
-    let incident = report_a_fault(&office, &robots[FAULTY]);
+    let incident = report_a_fault(&mesh, &office, &robots[FAULTY]);
     let show = guide.next("office", "incident show").replace(EXAMPLE_INCIDENT, &incident);
     assert_incident_has_camera_snapshot(&office.run(&show).out);
 
+    let fetched = office.run(&guide.next("office", "fleet fetch")).out;
+    assert!(fetched.contains("robot2: fetched"), "{fetched}");
+    look_at_the_dashboard(&office, &incident);
+    let sql = r#"SELECT count(*) = count(DISTINCT header.frame_id) AS is_once FROM "/camera" WHERE point = 'robot2/base'"#;
+    assert_eq!(office.query(sql)[0]["is_once"], true);
+
     assert_recorded_once(&office, &robots);
     replay_at_the_office(&office, &robots, &guide.next("office", "replay"));
+    office.run(&guide.next("office", "--robot"));
+    office.run(&guide.next("office", "fleet revoke"));
+    until("the robot is out", || office.run("tidewire fleet status").out.contains(" down "));
     assert!(guide.0.is_empty(), "not run: {:?}", guide.0);
     assert_robots_got_only_their_own_statuses(&robots);
 

@@ -1,0 +1,7 @@
+cmake_minimum_required(VERSION 3.20)
+project(test_msgs)
+foreach(package ament_cmake rosidl_default_generators)
+  find_package(${package} REQUIRED)
+endforeach()
+rosidl_generate_interfaces(${PROJECT_NAME} msg/BasicTypes.msg SKIP_GROUP_MEMBERSHIP_CHECK)
+ament_package()
