@@ -76,3 +76,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} misses samples of {{ $labels.topic }}"
+
+      - alert: TidewireRobotAway
+        expr: tidewire_robot_silent_seconds > 600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.robot }} has not been heard for ten minutes"
+
+      - alert: TidewireRobotDiskFull
+        expr: tidewire_robot_free_bytes < 500e6
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.robot }} has less than 500 MB free"
+
+      - alert: TidewireRobotNameInUse
+        expr: tidewire_robot_twins > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A second robot calls itself {{ $labels.robot }}, and is refused"

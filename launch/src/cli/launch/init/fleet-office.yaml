@@ -9,7 +9,7 @@ args:
   domain: {default: "${env:ROS_DOMAIN_ID:-0}", help: "the office's DDS domain"}
   interface: {default: lo, help: "where DDS looks for nodes; lo: on this machine only"}
   port: {default: 0, help: "port of the dashboard; 0: a free one"}
-  data: {default: "${launch_dir}/office", help: "folder of the recording and the bridge's log"}
+  data: {default: "${launch_dir}/office", help: "folder of the recording, the bridge's log and the authority"}
 
 sites:
   office: {domain: "${domain}", interfaces: "${interface}"}
@@ -20,7 +20,10 @@ nodes:
   recorder:
     kind: record
     respawn: on-failure
-    params: {dir: "${data}/recording", http: "127.0.0.1:${port}"}
+    params:
+      dir: "${data}/recording"
+      http: "127.0.0.1:${port}"
+      alerts: "${launch_dir}/fleet-alerts.yaml"
 
   # One of these two runs. It publishes the faults of robot1 on /robot1/diagnostics.
   novelty:
@@ -41,10 +44,13 @@ nodes:
     needs: [recorder, "novelty?", "detector?"]
     respawn: on-failure
     params:
-      # Not encrypted: use a VPN, or tls/ with tls_ca, tls_cert and tls_key.
       listen: "tcp/${listen}"
+      # From the first `tidewire fleet issue NAME` on, robots join only over TLS, under that name.
+      authority: "${data}/authority"
       durable: "${data}/bridge"
       upload_to: "${data}/recording"
+      # A robot forgets a sample only when that recording has it on disk.
+      hand_over: true
       # Whatever the robots send. No robot gets another one's topics.
       receive: ["/*"]
       # The /cmd_vel of robot1 is /robot1/cmd_vel here, and so on.

@@ -1,4 +1,4 @@
-//! `tidewire init fleet`: one launch file for all robots, and one for their office.
+//! `tidewire init fleet`: one launch file for all robots, and one for their office with its alerts.
 
 use std::path::{Path, PathBuf};
 
@@ -12,18 +12,25 @@ pub const NAME: &str = "fleet";
 
 const OFFICE: &str = include_str!("fleet-office.yaml");
 const ROBOT: &str = include_str!("fleet-robot.yaml");
+const ALERTS: &str = include_str!("fleet-alerts.yaml");
 
-/// Writes both files or neither, and prints the commands that run them.
+/// Writes all files or none, and prints the commands that run them.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     refuse_csv_options(args, NAME)?;
     let base = args.output.as_deref().unwrap_or(Path::new(NAME));
     let office_file = file_of(base, "office");
     let robot_file = file_of(base, "robot");
+    let alerts_file = file_of(base, "alerts");
     if !args.force {
         refuse_existing(&office_file)?;
         refuse_existing(&robot_file)?;
+        refuse_existing(&alerts_file)?;
     }
-    write(&office_file, OFFICE, args.force)?;
+    let alerts_name = alerts_file.file_name().unwrap_or_default().to_string_lossy();
+    let alerts_path = json!(format!("${{launch_dir}}/{alerts_name}")).to_string();
+    let office = OFFICE.replace(r#""${launch_dir}/fleet-alerts.yaml""#, &alerts_path);
+    write(&office_file, &office, args.force)?;
+    write(&alerts_file, ALERTS, args.force)?;
     write(&robot_file, ROBOT, args.force)?;
 
     // As printed, the commands connect two DDS domains of this machine.
@@ -36,10 +43,15 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         return output::json(&json!({ "file": office_file, "next": office_next, "robot": robot }));
     }
     output::say(&format!("wrote {} and {}.", plain(&office_file), plain(&robot_file)));
+    output::say(&format!(
+        "The office's alert rules are in {}.",
+        plain(&alerts_file.to_string_lossy())
+    ));
     output::say("Try them on this machine, in two terminals:");
     output::say(&format!("  {}", plain(&office_next)));
     output::say(&format!("  {}", plain(&robot_next)));
-    output::say("For robots on other machines, give the office listen:=ADDRESS:7447.");
+    output::say("For robots on other machines, give the office listen:=ADDRESS:7447,");
+    output::say("and each robot its credential: tidewire fleet issue robot1");
     Ok(())
 }
 

@@ -15,6 +15,7 @@ import { Panel } from "../panels/panel.js";
 import type { SeriesData } from "../panels/series.js";
 import { viewUrl } from "../view/url.js";
 import { EMPTY_VIEW, type PanelSpec } from "../view/view.js";
+import { Cameras, RobotRequests } from "./robot.js";
 import { describeSnapshot } from "./snapshots.js";
 import { durationOf, statusBadge } from "./table.js";
 
@@ -42,6 +43,7 @@ export function showIncident(root: HTMLElement, id: string, signal: AbortSignal)
   const explanationCard = el("section", { class: "card", hidden: true }, el("h3", {}, "At its worst"), sentences);
   const snapshotList = el("div", {});
   const snapshotCard = el("section", { class: "card", hidden: true }, el("h3", {}, "Snapshots"), snapshotList);
+  const [requests, cameras] = [new RobotRequests(signal), new Cameras(signal)];
   const note = el("textarea", { rows: "2", "aria-label": "Note", placeholder: "Note" });
   let shownNote = "";
   const show = (incident: Incident): void => {
@@ -54,7 +56,7 @@ export function showIncident(root: HTMLElement, id: string, signal: AbortSignal)
     note.value = note.value === shownNote ? incident.note : note.value;
     shownNote = incident.note;
   };
-  const side = el("div", {}, explanationCard, el("section", { class: "card" }, el("h3", {}, "Signals, by their share"), ranks, explore), snapshotCard, reviewForm(id, note, show, signal), similar);
+  const side = el("div", {}, explanationCard, el("section", { class: "card" }, el("h3", {}, "Signals, by their share"), ranks, explore), cameras.element, snapshotCard, requests.element, reviewForm(id, note, show, signal), similar);
   const layout = el("div", { class: "incident", hidden: true }, side, charts.element);
   root.replaceChildren(head, errorBox, layout);
   poll(REFRESH_INTERVAL_MS, async () => {
@@ -76,6 +78,7 @@ export function showIncident(root: HTMLElement, id: string, signal: AbortSignal)
       const earlier = incident.similar ? await load(incident.similar, signal) : undefined;
       patch(similarHead, ...describeSimilar(incident, earlier));
       await similarCharts.show(earlier);
+      await Promise.all([requests.show(incident), cameras.show(incident, snapshots)]);
       errorBox.textContent = "";
     } catch (error) {
       errorBox.textContent = errorMessage(error);

@@ -9,8 +9,8 @@ const NANOS_PER_MICRO = 1e3;
 const NANOS_PER_SECOND = 1e9;
 const MAX_LISTED_TOPICS = 20;
 
-export function describeSnapshot({ id, site, start_ns, end_ns, samples, bytes, topics, complete, interrupted, command }: Snapshot): HTMLElement {
-  const badges = [...(complete ? [] : ["uploading"]), ...(interrupted ? ["interrupted"] : [])].map((text) => el("span", { class: "badge" }, text));
+export function describeSnapshot({ id, site, start_ns, end_ns, samples, bytes, topics, complete, interrupted, left_out, command }: Snapshot): HTMLElement {
+  const badges = [...(complete ? [] : ["uploading"]), ...(interrupted ? ["interrupted"] : []), ...(left_out === null ? [] : [`left out: ${left_out}`])].map((text) => el("span", { class: "badge" }, text));
   const duration = formatDuration((end_ns - start_ns) / NANOS_PER_SECOND);
   const names = topics.slice(0, MAX_LISTED_TOPICS).map(({ topic }) => topic);
   const more = topics.length > names.length ? `, and ${String(topics.length - names.length)} more` : "";
