@@ -1,21 +1,20 @@
-//! Scores one field alone. A `Watch` has one [`Channel`] for each of its fields.
+//! Scores one field alone, at one pace: its ticks, or all rows of a fast series.
 //!
-//! The raw values are checked for being stuck, and are then turned into a *signal*: the rate of a
-//! counter, the steps of a direction, or else the values themselves. The signal is searched for
-//! events (values unlike the earlier ones) and tones (new power at some frequency).
+//! The raw values are turned into a *signal*: the rate of a counter, the steps of a direction, or
+//! else the values themselves. The signal is searched for events (values unlike the earlier ones)
+//! and tones (new power at some frequency).
 //!
 //! To *splice* a part is to tell it that the next value does not continue the last one.
 
 use serde::{Deserialize, Serialize};
 
-use crate::cadence::Cadence;
+use crate::cadence::{Cadence, Interval};
 use crate::counter::Counter;
 use crate::direction::DirectionSteps;
 use crate::event_scorer::EventScorer;
 use crate::field::{FieldOptions, LONG_WINDOW};
 use crate::finding::Observation;
 use crate::spectrum::{KnownBands, Spectrum, Tone};
-use crate::stuck::Stuck;
 
 /// Values are clipped to this, so that sums of their squares stay finite.
 pub const MAX_MAGNITUDE: f64 = 1e100;
@@ -29,9 +28,27 @@ pub struct ScoredValue {
     pub is_redefined: bool,
     /// The field is known to switch between operating modes, such as off and full load.
     pub has_modes: bool,
+    /// The value is part of a known switch between them.
+    pub is_switching: bool,
+    pub is_flag: bool,
+    pub follows_gap: bool,
     pub event: Observation,
-    pub stuck: Observation,
     pub tone: Option<Tone>,
+}
+
+impl ScoredValue {
+    pub fn missing(time: i64) -> Self {
+        Self {
+            signal: f64::NAN,
+            is_redefined: false,
+            has_modes: false,
+            is_switching: false,
+            is_flag: false,
+            follows_gap: false,
+            event: Observation::of(time, 0.0),
+            tone: None,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -44,9 +61,6 @@ pub struct Channel {
     is_predicted: bool,
     events: EventScorer,
     spectrum: Spectrum,
-    stuck: Stuck,
-    /// When the value last changed.
-    unchanged_since: i64,
 }
 
 impl Channel {
@@ -58,8 +72,6 @@ impl Channel {
             is_predicted: false,
             events: EventScorer::new(options, None),
             spectrum: Spectrum::default(),
-            stuck: Stuck::default(),
-            unchanged_since: 0,
         }
     }
 
@@ -84,16 +96,35 @@ impl Channel {
         is_redefined
     }
 
+    pub fn is_predicted(&self) -> bool {
+        self.is_predicted
+    }
+
     pub fn set_predicted(&mut self, is_predicted: bool) {
         self.is_predicted = is_predicted;
     }
 
-    /// Learns how long healthy values stay the same.
-    pub fn teach_rests(&mut self, values: impl Iterator<Item = f64>) {
-        for value in values {
-            self.stuck.push(value);
-        }
-        self.stuck.interrupt();
+    /// Takes the tone that lasts for normal.
+    pub fn accept(&mut self) {
+        self.spectrum.accept();
+    }
+
+    /// Whether the signal is the values themselves.
+    pub fn has_plain_values(&self) -> bool {
+        !self.counter.is_counter() && self.steps.is_none()
+    }
+
+    /// Returns a channel for all rows of a series that has turned out to be fast. The values so far
+    /// go with it if they `were_fast` too.
+    pub fn split_off_rows(&mut self, were_fast: bool) -> Self {
+        let mut rows = self.clone();
+        let restarted = if were_fast { self } else { &mut rows };
+        restarted.cadence = Cadence::default();
+        restarted.counter = Counter::default();
+        restarted.events.restart();
+
+        rows.events.require_jumps();
+        rows
     }
 
     /// Records that values before the next one were lost.
@@ -107,13 +138,12 @@ impl Channel {
         self.events.mute(LONG_WINDOW as u64);
     }
 
-    /// Scores a value; one that is not finite is missing. `patience` scales the time after which
-    /// a value is stuck, and `strictness` the threshold of a tone.
-    pub fn push(&mut self, time: i64, value: f64, patience: f64, strictness: f64) -> ScoredValue {
-        let stuck = self.score_stuck(time, value, patience);
-
+    /// Scores a value; one that is not finite is missing. `strictness` scales the threshold of a
+    /// tone.
+    pub fn push(&mut self, time: i64, value: f64, strictness: f64) -> ScoredValue {
         let was_counter = self.counter.is_counter();
-        let signal = if value.is_finite() { self.next_signal(time, value) } else { None };
+        let interval = value.is_finite().then(|| self.cadence.push(time));
+        let signal = interval.and_then(|interval| self.next_signal(interval, value));
         let is_redefined = self.counter.is_counter() != was_counter;
         if is_redefined {
             // Rates cannot be compared with a history of values, nor the other way round.
@@ -130,23 +160,17 @@ impl Channel {
             signal: signal.unwrap_or(f64::NAN),
             is_redefined,
             has_modes: self.events.has_modes(),
+            is_switching: self.events.is_switching(),
+            is_flag: self.events.is_flag(),
+            follows_gap: interval.is_some_and(|interval| interval.is_gap),
             event,
-            stuck,
             tone,
         }
     }
 
-    fn score_stuck(&mut self, time: i64, value: f64, patience: f64) -> Observation {
-        let score = self.stuck.push(value) / patience;
-        if self.stuck.is_new() {
-            self.unchanged_since = time;
-        }
-        Observation::of(self.unchanged_since, score)
-    }
-
     /// Only plain values have a spectrum. Counters and directions have none.
     fn find_tone(&mut self, signal: f64, strictness: f64) -> Option<Tone> {
-        if self.counter.is_counter() || self.steps.is_some() {
+        if !self.has_plain_values() {
             return None;
         }
         self.spectrum.push(signal, &self.cadence, strictness);
@@ -154,8 +178,7 @@ impl Channel {
     }
 
     /// Turns a value into the signal. A counter or a direction gives none if its step is unknown.
-    fn next_signal(&mut self, time: i64, value: f64) -> Option<f64> {
-        let interval = self.cadence.push(time);
+    fn next_signal(&mut self, interval: Interval, value: f64) -> Option<f64> {
         // A row that was sent twice must not look as if the counter had stopped.
         if interval.is_zero && self.counter.stands_at(value) {
             return None;

@@ -27,6 +27,9 @@ const REFIT_DIVISOR: usize = 10;
 /// Rows are learned this late, so that the onset of a fault is not taken for normal.
 const DELAY_ROWS: usize = 50;
 
+/// An excursion may last for ever, so only its last rows are held.
+const MAX_HELD_ROWS: usize = 2000;
+
 /// The score is that of the median distance of this many rows.
 const MEDIAN_ROWS: usize = 25;
 /// The fields' contributions fade by this factor a row, and so cover about the same rows.
@@ -97,6 +100,12 @@ impl Covariance {
     /// Records that the next row does not follow the last one.
     pub fn splice(&mut self) {
         self.is_spliced = true;
+    }
+
+    /// Begins the median of the distances anew.
+    pub fn forget_recent(&mut self) {
+        self.distances.clear();
+        self.score = 0.0;
     }
 
     /// The mean of each field over the learned rows.
@@ -182,6 +191,9 @@ impl Covariance {
     pub fn learn(&mut self, is_excursion: bool) {
         self.waiting.extend(self.pair.take());
         if is_excursion {
+            if self.waiting.len() > MAX_HELD_ROWS {
+                self.waiting.pop_front();
+            }
             return;
         }
         if self.distances.len() == MEDIAN_ROWS {

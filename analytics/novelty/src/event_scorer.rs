@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::field::{Field, FieldOptions, LONG_WINDOW};
 use crate::finding::{JUST_BELOW_THRESHOLD, Likeness, Observation, compress};
 use crate::flag::Flag;
+use crate::jumps::Jumps;
 use crate::period::Period;
 use crate::quota::Quota;
 use crate::switch::{SwitchPhase, Switches};
@@ -63,6 +64,8 @@ pub struct EventScorer {
     period: Period,
     flag: Flag,
     switches: Switches,
+    /// This is set for the rows of a fast signal.
+    jumps: Option<Jumps>,
     /// The threshold without a quota, and the one that a quota starts from.
     initial_threshold: f64,
     /// The allowed false alarms a day. Without them there are no quotas.
@@ -88,6 +91,7 @@ impl EventScorer {
             period: Period::default(),
             flag: Flag::default(),
             switches: Switches::default(),
+            jumps: None,
             initial_threshold: options.threshold,
             per_day,
             field_quota: per_day.map(|per_day| Quota::new(per_day, options.threshold)),
@@ -102,7 +106,17 @@ impl EventScorer {
 
     /// Forgets all that was learned, and keeps the settings.
     pub fn restart(&mut self) {
-        *self = Self::new(self.options, self.per_day);
+        let jumps = self.jumps.is_some().then(Jumps::default);
+        *self = Self { jumps, ..Self::new(self.options, self.per_day) };
+    }
+
+    /// From now on, an event must begin with a jump, unless the signal repeats.
+    pub fn require_jumps(&mut self) {
+        self.jumps = Some(Jumps::default());
+    }
+
+    pub fn is_flag(&self) -> bool {
+        self.flag.is_flag()
     }
 
     /// Adapts the thresholds to `per_day` false alarms a day.
@@ -113,6 +127,11 @@ impl EventScorer {
 
     pub fn has_modes(&self) -> bool {
         self.switches.has_modes()
+    }
+
+    /// Whether the last value is part of a known switch that is made at once.
+    pub fn is_switching(&self) -> bool {
+        self.switches.is_in_abrupt_switch()
     }
 
     /// Records that the next value does not continue the last one.
@@ -134,6 +153,7 @@ impl EventScorer {
         let phase = self.follow_switch(value);
         let judgement = self.field.push(value);
         let period_score = self.period.push(value);
+        let follows_jump = self.jumps.as_mut().is_none_or(|jumps| jumps.push(time, value));
         self.times.truncate(self.options.memory + LONG_WINDOW);
         self.times.push_front(time);
 
@@ -155,7 +175,8 @@ impl EventScorer {
             Some(score) if !is_usual_flag => Some(self.judge_period(time, score, threshold)),
             _ => None,
         };
-        let scores = ViewScores { field: field_score / threshold, period };
+        let cap = if follows_jump || period.is_some() { f64::MAX } else { JUST_BELOW_THRESHOLD };
+        let scores = ViewScores { field: (field_score / threshold).min(cap), period };
 
         let is_warming_up = row < self.options.start;
         let mut event = Observation::of(time, if is_warming_up { 0.0 } else { scores.combined() });
@@ -170,6 +191,11 @@ impl EventScorer {
         }
 
         self.suppress_aftermath(&mut event, row, scores, is_predicted);
+        if event.begins
+            && let Some(jumps) = &mut self.jumps
+        {
+            jumps.remember(time);
+        }
         event.score = on_fixed_scale(event.score, threshold / self.options.threshold);
         event
     }

@@ -38,19 +38,18 @@ impl Default for Tolerance {
 impl Tolerance {
     /// Runs the detector on healthy rows, and tolerates most of what it finds in them.
     pub fn of(rows: &[(i64, Vec<f64>)]) -> Self {
-        Self::with_directions(rows, &[])
+        Self::with(rows, |_| {})
     }
 
-    /// Works like [`Self::of`] where some fields are directions. `turns` has the full circle of
-    /// each of those.
+    /// Works like [`Self::of`] with a watch that is prepared for the fields.
     #[doc(hidden)]
-    pub fn with_directions(rows: &[(i64, Vec<f64>)], turns: &[Option<f64>]) -> Self {
+    pub fn with(rows: &[(i64, Vec<f64>)], prepare: impl FnOnce(&mut Watch)) -> Self {
         // At first everything is new to the detector, so the first quarter of the rows does not
         // count.
         let Some((warm_up_end, row)) = rows.get(rows.len() / 4) else { return Self::default() };
         let mut watch =
             Watch::new(row.len(), FieldOptions::default()).with_alarms(DEFAULT_SENSITIVITY);
-        watch.expect_directions(turns);
+        prepare(&mut watch);
 
         let mut false_alarms = Vec::new();
         for batch in rows.chunks(BATCH_ROWS) {

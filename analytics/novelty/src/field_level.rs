@@ -30,6 +30,11 @@ const WANDER_ROWS: f64 = 1000.0;
 /// Changes that are needed to know the unit.
 const MIN_CHANGES: u64 = 5;
 
+/// A field has left a mean if it is this many units from it.
+const LEFT_UNITS: f64 = 4.0;
+/// A field that follows a switch has settled when it moves less than this many units.
+const SETTLED_UNITS: f64 = 1.5;
+
 /// The quantile of a field's past drift that is expected of it.
 const DRIFT_QUANTILE: f64 = 0.75;
 
@@ -47,6 +52,8 @@ pub struct FieldLevel {
     /// How far the mean leaves the known ones, per row since the newest of those.
     drift: StreamQuantile,
     creep: Creep,
+    /// The field is on its way to the level of a mode that other fields have switched to.
+    is_settling: bool,
 }
 
 impl FieldLevel {
@@ -60,6 +67,7 @@ impl FieldLevel {
             long_change: StreamQuantile::new(0.5),
             drift: StreamQuantile::new(DRIFT_QUANTILE),
             creep: Creep::new(),
+            is_settling: false,
         }
     }
 
@@ -76,6 +84,34 @@ impl FieldLevel {
         if count > 0.0 {
             self.mean = sum / count;
         }
+        self.is_settling = self.is_settling && self.is_on_its_way();
+    }
+
+    pub fn forget_recent(&mut self) {
+        self.values.clear();
+    }
+
+    fn is_on_its_way(&self) -> bool {
+        let change = self.means.get(UNIT_ROWS).map_or(0.0, |old| (self.means[0] - old).abs());
+        change >= SETTLED_UNITS * self.unit()
+    }
+
+    /// A field that does not move stops settling with its next value.
+    pub fn set_settling(&mut self, is_settling: bool) {
+        self.is_settling = is_settling;
+    }
+
+    pub fn is_settling(&self) -> bool {
+        self.is_settling
+    }
+
+    /// The mean of [`LONG_LAG_ROWS`] ago, or else the oldest.
+    pub fn earlier_mean(&self) -> f64 {
+        self.means.back().copied().unwrap_or(f64::NAN)
+    }
+
+    fn unit(&self) -> f64 {
+        self.unit_change.quantile().max(self.noise())
     }
 
     /// Learns whether the field creeps: moves slowly, all the time, to levels that it never had.
@@ -154,10 +190,17 @@ impl FieldLevel {
 
     /// Where the field is after `rows` rows. `age` is that of the newest known mean, in rows.
     pub fn position(&self, rows: u64, age: f64) -> LevelPosition {
-        let unit = self.unit_change.quantile().max(self.noise());
+        let unit = self.unit();
         // A field that has always been constant has no unit. Its first change is found as an event.
         if self.unit_change.count() < MIN_CHANGES || self.means[0].is_nan() {
-            return LevelPosition { low: 0.0, high: 0.0, unit, weight: 0.0, max_offset: f64::MAX };
+            let mean = if self.mean.is_nan() { 0.0 } else { self.mean };
+            return LevelPosition {
+                low: mean,
+                high: mean,
+                unit,
+                weight: 0.0,
+                max_offset: f64::MAX,
+            };
         }
 
         let recent = self.means.iter().take(MEAN_ROWS + 1);
@@ -167,6 +210,9 @@ impl FieldLevel {
         let mut position = LevelPosition { low, high, unit, weight, max_offset: f64::MAX };
         if let Some(level) = self.creep.level() {
             position.max_offset = position.offset(level);
+        }
+        if self.is_settling {
+            position.max_offset = 0.0;
         }
         position
     }
@@ -203,6 +249,10 @@ impl LevelPosition {
     /// The distance from the range to a mean, or 0 if that is missing.
     fn offset(&self, mean: f64) -> f64 {
         (self.low - mean).max(mean - self.high).max(0.0)
+    }
+
+    pub fn has_left(&self, mean: f64) -> bool {
+        self.offset(mean) > LEFT_UNITS * self.unit
     }
 
     /// The field's term in the squared distance to a known mean.

@@ -5,8 +5,16 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Normal rows that close a finding.
+use crate::tick::Beat;
+
+/// Normal ticks that close a finding.
 pub const CLOSE_AFTER_ROWS: u32 = 10;
+
+/// A score below this is so weak that it may dip under the threshold while its fault goes on.
+const WEAK_SCORE: f64 = 1.5;
+/// A patient tracker waits for half as many normal ticks as its finding has had weak ones, up to
+/// this many.
+const MAX_CLOSE_AFTER_ROWS: u32 = 150;
 
 /// The highest score that neither opens nor extends a finding.
 pub const JUST_BELOW_THRESHOLD: f64 = 1.0f64.next_down();
@@ -100,15 +108,26 @@ impl Observation {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FindingTracker {
     open: Option<Finding>,
-    /// The normal rows since the finding was last extended.
+    /// The normal ticks since the finding was last extended.
     calm_rows: u32,
     /// No finding was open before the last row.
     is_new: bool,
+    /// The ticks with a weak score in the open finding. Only a patient tracker counts them.
+    weak_ticks: Option<u32>,
 }
 
 impl FindingTracker {
+    /// A tracker that keeps a weak fault in one piece.
+    pub fn patient() -> Self {
+        Self { weak_ticks: Some(0), ..Self::default() }
+    }
+
     pub fn is_open(&self) -> bool {
         self.open.is_some()
+    }
+
+    pub fn open(&self) -> Option<&Finding> {
+        self.open.as_ref()
     }
 
     /// The finding that opened with the last row.
@@ -117,6 +136,7 @@ impl FindingTracker {
     }
 
     pub fn close(&mut self) -> Option<Finding> {
+        self.weak_ticks = self.weak_ticks.and(Some(0));
         self.open.take()
     }
 
@@ -126,17 +146,24 @@ impl FindingTracker {
         self.calm_rows = 0;
     }
 
-    /// Opens or extends a finding, or returns it after enough normal rows.
+    /// Takes a normal row that must not close the open finding yet.
+    pub fn wait(&mut self, beat: Beat) {
+        self.is_new = false;
+        self.calm_rows += u32::from(beat.is_tick);
+    }
+
+    /// Opens or extends a finding, or returns it after enough normal ticks.
     ///
     /// A finding has the fields and the likeness of its highest score. Only at such a row is
     /// `fields` called, and the likeness taken out of the observation.
     pub fn follow(
         &mut self,
         kind: Kind,
-        time: i64,
+        beat: Beat,
         observation: &mut Observation,
         fields: impl FnOnce() -> Vec<usize>,
     ) -> Option<Finding> {
+        let time = beat.time;
         let score = observation.score;
         self.is_new = self.open.is_none();
         let Some(open) = &mut self.open else {
@@ -156,12 +183,17 @@ impl FindingTracker {
         };
 
         if score < 1.0 {
-            self.calm_rows += 1;
-            return if self.calm_rows < CLOSE_AFTER_ROWS { None } else { self.close() };
+            self.calm_rows += u32::from(beat.is_tick);
+            let patience = self.weak_ticks.unwrap_or(0) / 2;
+            let needed = patience.clamp(CLOSE_AFTER_ROWS, MAX_CLOSE_AFTER_ROWS);
+            return if self.calm_rows < needed { None } else { self.close() };
         }
 
         self.calm_rows = 0;
         open.end = time;
+        if let Some(weak_ticks) = &mut self.weak_ticks {
+            *weak_ticks = weak_ticks.saturating_add(u32::from(beat.is_tick && score < WEAK_SCORE));
+        }
         if score > open.score {
             open.score = score;
             open.peak = time;

@@ -4,16 +4,22 @@
 //! moving means with known ones. The covariance view checks the linear relations between them.
 //!
 //! An *excursion* begins when the score reaches the threshold, and ends after some calm rows. The
-//! views hold its rows back until it is *settled*. A state that lasts long or keeps recurring is a
-//! normal operating *mode*, such as "off", and is learned. The rows of any other are dropped.
+//! views hold its rows back until it is *settled*: learned as a normal operating *mode*, such as
+//! "off", or dropped. A fault never becomes normal by lasting; only a slight *drift* does. Two
+//! kinds become modes by returning:
+//!
+//! - Several fields have moved, and such excursions are a [`Habit`] of the machine.
+//! - It is *doubtful*: its score is low, or a trained model sees nothing wrong.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
 use crate::covariance::Covariance;
+use crate::excursion::{BEFORE_JUMP_ROWS, Excursion, PLAIN_SCORE, has_jumped};
 use crate::field_level::MEAN_ROWS;
 use crate::finding::{CLOSE_AFTER_ROWS, Observation};
+use crate::habit::Habit;
 use crate::level::Level;
 use crate::motion::Motion;
 use crate::quota::Quota;
@@ -30,14 +36,22 @@ const FREE_MARGIN: f64 = 1.4;
 const CURVE_MARGIN: f64 = 2.0;
 
 /// The level view applies from this many fields on, and to fewer if they have operating modes.
-const MIN_LEVEL_FIELDS: usize = 3;
+pub const MIN_LEVEL_FIELDS: usize = 3;
 
-/// A state is a mode once the fields have left it after this many rows or visits in all.
+/// An excursion has moved several fields if it is this many on average, and the whole machine if it
+/// is over this share of them.
+const SEVERAL_FIELDS: f64 = 1.5;
+const WHOLE_MACHINE_SHARE: f64 = 0.7;
+
+/// A doubtful state is a mode once the fields have left it after this many rows or visits in all.
 const MODE_ROWS: u32 = 400;
 const MODE_VISITS: u32 = 3;
 
-/// A state that lasts this many rows is normal at once.
-const MAX_EXCURSION_ROWS: u32 = 2000;
+/// A state that is no fault is learned after so many rows, even if it goes on.
+const MAX_HARMLESS_ROWS: u32 = 2000;
+
+/// A state that is accepted as normal is learned once it has so many rows to learn from.
+const ACCEPTED_ROWS: u32 = 30;
 
 /// States that are remembered without being modes.
 const MAX_VISITED: usize = 32;
@@ -62,30 +76,17 @@ const SWITCH_SCORE: f64 = 2.0;
 /// Scores times this are on the scale that [`Quota`] expects.
 const QUOTA_SCALE: f64 = 4.0;
 
-/// A stay outside the known states, or several at the same place.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Excursion {
-    /// The fields' means over its rows in alarm. Those at the highest score will not do: the
-    /// covariance view may peak when the fields are back.
-    means: Vec<f64>,
-    alarm_rows: u32,
-    rows: u32,
-    visits: u32,
-}
-
-impl Excursion {
-    fn new() -> Self {
-        Self { means: Vec::new(), alarm_rows: 0, rows: 0, visits: 1 }
-    }
-
-    fn add_means(&mut self, means: Vec<f64>) {
-        self.means.resize(means.len(), f64::NAN);
-        self.alarm_rows += 1;
-        let share = f64::from(self.alarm_rows).recip();
-        for (mean, new) in self.means.iter_mut().zip(means) {
-            *mean = if mean.is_finite() { *mean + share * (new - *mean) } else { new };
-        }
-    }
+/// What the other parts of the detector say of a row.
+#[derive(Clone, Copy, Default)]
+pub struct RowContext {
+    /// The number of fields that are watched. The others are always missing.
+    pub measured: usize,
+    /// Some field is known to switch between modes.
+    pub has_modes: bool,
+    /// The shift view is in alarm, so the row must not be learned.
+    pub is_shifted: bool,
+    /// There is a trained model, and it is not in alarm.
+    pub is_vouched_for: bool,
 }
 
 /// The scores of one row in both views.
@@ -125,6 +126,8 @@ pub struct Joint {
     rows: u64,
     /// Times of the last rows, newest first.
     times: VecDeque<i64>,
+    /// The last scores relative to the usual threshold, newest first.
+    recent_scores: VecDeque<f64>,
     excursion: Option<Excursion>,
     /// The rows since the last one above the threshold.
     calm_rows: u32,
@@ -132,6 +135,7 @@ pub struct Joint {
     recovery_factor: f64,
     /// Ended excursions that are no modes yet, the least recent first.
     visited: Vec<Excursion>,
+    habit: Habit,
     /// Each field's part of the last score. The largest is the score.
     scores: Vec<f64>,
 }
@@ -150,10 +154,12 @@ impl Joint {
             quota: None,
             rows: 0,
             times: VecDeque::new(),
+            recent_scores: VecDeque::new(),
             excursion: None,
             calm_rows: 0,
             recovery_factor: 0.0,
             visited: Vec::new(),
+            habit: Habit::default(),
             scores: vec![0.0; fields],
         }
     }
@@ -206,16 +212,39 @@ impl Joint {
         if let Some(covariance) = &mut self.covariance {
             covariance.splice();
         }
+        // A fault may have ended among those rows, and its last ones must not make it go on.
+        if self.excursion.is_some() {
+            self.level.forget_recent();
+            self.covariance.iter_mut().for_each(Covariance::forget_recent);
+        }
     }
 
     pub fn scores(&self) -> &[f64] {
         &self.scores
     }
 
-    /// Scores and learns a row, in which NaN is missing. `has_modes` says whether any field is
-    /// known to switch between modes.
-    pub fn push(&mut self, time: i64, row: &[f64], has_modes: bool) -> Observation {
-        self.rows += 1;
+    pub fn is_warming_up(&self) -> bool {
+        self.rows <= WARM_UP_ROWS
+    }
+
+    /// Takes the fields that are in a known switch. The others may follow those with a lag.
+    pub fn expect_lags(&mut self, switching: &[usize]) {
+        if !switching.is_empty() {
+            self.level.begin_settling(switching);
+        }
+    }
+
+    /// Takes the excursion that lasts for normal.
+    pub fn accept(&mut self) {
+        if let Some(excursion) = &mut self.excursion {
+            excursion.is_accepted = true;
+        }
+    }
+
+    /// Scores and learns a row, in which NaN is missing.
+    pub fn push(&mut self, time: i64, row: &[f64], context: RowContext) -> Observation {
+        self.rows += u64::from(!context.is_shifted);
+        self.habit.pass(1.0);
         self.times.truncate(MEAN_ROWS - 1);
         self.times.push_front(time);
 
@@ -223,12 +252,16 @@ impl Joint {
         let deadband = if self.excursion.is_some() { DEADBAND } else { 1.0 };
         let threshold = usual_threshold * self.recovery_factor.max(deadband);
 
-        let raw_scores = self.score_views(row, has_modes, threshold);
+        let level_applies = context.measured >= MIN_LEVEL_FIELDS || context.has_modes;
+        let raw_scores = self.score_views(row, level_applies, threshold);
         self.adapt_threshold(time, raw_scores, usual_threshold);
+
+        self.recent_scores.truncate(BEFORE_JUMP_ROWS.end - 1);
+        self.recent_scores.push_front(raw_scores.highest() / usual_threshold);
 
         let scores = raw_scores.relative_to(threshold);
         self.attribute(scores);
-        self.follow_excursion(scores.highest());
+        self.follow_excursion(scores.highest(), context);
 
         // Both views need some rows to respond, so a finding is dated back.
         let start = self.times.back().copied().unwrap_or(time);
@@ -256,7 +289,7 @@ impl Joint {
     }
 
     /// Passes a row to both views. A view that does not apply still takes it, and scores 0.
-    fn score_views(&mut self, row: &[f64], has_modes: bool, threshold: f64) -> JointScores {
+    fn score_views(&mut self, row: &[f64], level_applies: bool, threshold: f64) -> JointScores {
         // A new pose of a machine that moves freely is no new state.
         self.motion.push(row);
         let moves_freely = self.motion.is_free();
@@ -275,10 +308,9 @@ impl Joint {
             covariance /= CURVE_MARGIN;
         }
 
-        if self.rows <= WARM_UP_ROWS {
+        if self.is_warming_up() {
             return JointScores::default();
         }
-        let level_applies = row.len() >= MIN_LEVEL_FIELDS || has_modes;
         JointScores { level: if level_applies { level } else { 0.0 }, covariance }
     }
 
@@ -295,8 +327,8 @@ impl Joint {
         }
 
         // A field that creeps, as a temperature does, leaves the learned rows too. The view has to
-        // keep learning to follow it, so this must be no excursion.
-        if self.level.creeps(covariance.leading_field()) {
+        // keep learning to follow it, so this must be no excursion. Nor is settling after a switch.
+        if self.level.creeps(covariance.leading_field()) || self.level.is_settling() {
             return 0.0;
         }
         score
@@ -323,9 +355,14 @@ impl Joint {
     }
 
     /// Begins, extends or ends an excursion, and lets the views learn the row.
-    fn follow_excursion(&mut self, score: f64) {
-        if score >= 1.0 {
-            self.excursion.get_or_insert_with(Excursion::new).add_means(self.level.means());
+    fn follow_excursion(&mut self, score: f64, context: RowContext) {
+        if score >= 1.0 || context.is_shifted {
+            let excursion =
+                self.excursion.get_or_insert_with(|| Excursion::new(self.level.earlier_means()));
+            let score = if context.is_shifted { PLAIN_SCORE } else { score };
+            let moved_fields = self.level.moved_fields(&excursion.before);
+            excursion.add_alarm(score, self.level.means(), moved_fields);
+            excursion.has_jumped |= context.is_shifted || has_jumped(&self.recent_scores);
             self.calm_rows = 0;
         } else {
             self.calm_rows = self.calm_rows.saturating_add(1);
@@ -338,18 +375,42 @@ impl Joint {
         }
 
         let Some(mut excursion) = self.excursion.take() else { return };
-        excursion.rows += 1;
-        if excursion.rows >= MAX_EXCURSION_ROWS {
+        excursion.rows = excursion.rows.saturating_add(1);
+        excursion.is_vouched_for &= context.is_vouched_for;
+        if (excursion.is_accepted && excursion.rows >= ACCEPTED_ROWS)
+            || ((excursion.is_harmless() || self.is_taught) && excursion.rows >= MAX_HARMLESS_ROWS)
+        {
             // The machine stays in its new mode, and the covariance describes only one.
             self.level.settle(true);
             if let Some(covariance) = &mut self.covariance {
                 covariance.restart();
             }
         } else if self.calm_rows >= CLOSE_AFTER_ROWS {
-            let is_mode = self.is_taught || self.count_visit(excursion);
-            self.settle(is_mode);
+            self.end_excursion(excursion, context.measured);
         } else {
             self.excursion = Some(excursion);
+        }
+    }
+
+    fn end_excursion(&mut self, excursion: Excursion, fields: usize) {
+        let moved = excursion.moved_fields();
+        // With so few fields, a change of mode may well move only one.
+        let has_few_fields = fields < MIN_LEVEL_FIELDS;
+        if self.is_taught || excursion.is_accepted {
+            self.settle(true);
+        } else if excursion.is_doubtful() {
+            let is_mode = self.count_visit(excursion);
+            self.settle(is_mode);
+        } else if has_few_fields || moved >= SEVERAL_FIELDS {
+            let is_habit = if !has_few_fields && moved > WHOLE_MACHINE_SHARE * fields as f64 {
+                self.habit.visit_as_a_whole(excursion.rows.into())
+            } else {
+                self.habit.visit(excursion.rows.into())
+            };
+            self.level.settle_candidate(is_habit);
+            self.settle(is_habit);
+        } else {
+            self.settle(false);
         }
     }
 
@@ -361,13 +422,13 @@ impl Joint {
         }
     }
 
-    /// Counts an excursion that has ended. Returns whether its state is now a mode.
+    /// Counts a doubtful excursion that has ended. Returns whether its state is now a mode.
     fn count_visit(&mut self, mut excursion: Excursion) -> bool {
         let is_near =
             |earlier: &Excursion| self.level.score_between(&earlier.means, &excursion.means) < 1.0;
         if let Some(index) = self.visited.iter().position(is_near) {
             let earlier = self.visited.remove(index);
-            excursion.rows += earlier.rows;
+            excursion.rows = excursion.rows.saturating_add(earlier.rows);
             excursion.visits += earlier.visits;
         }
         if excursion.rows >= MODE_ROWS || excursion.visits >= MODE_VISITS {

@@ -31,6 +31,9 @@ const MIN_NOVELTY: f64 = 0.15;
 /// Each row is compared with all known means, so their number is limited.
 const MAX_KNOWN: usize = 512;
 
+/// An excursion may last for ever, so its means are thinned out beyond this number.
+const MAX_HELD: usize = 256;
+
 /// A known mean that has not been the nearest for this many rows is worth half as much.
 const IDLE_ROWS: f64 = 100_000.0;
 
@@ -66,6 +69,8 @@ pub struct Level {
     waiting: VecDeque<(u64, Vec<f64>)>,
     /// The means of the current excursion.
     held: Vec<Vec<f64>>,
+    /// The means of earlier excursions that may turn out to be a habit.
+    candidates: Vec<Vec<f64>>,
     rows: u64,
     /// The row of the newest mean that was learned.
     last_learned_row: u64,
@@ -80,6 +85,7 @@ impl Level {
             nearest: 0,
             waiting: VecDeque::new(),
             held: Vec::new(),
+            candidates: Vec::new(),
             rows: 0,
             last_learned_row: 0,
         }
@@ -100,10 +106,15 @@ impl Level {
         }
     }
 
+    /// Begins the moving means anew.
+    pub fn forget_recent(&mut self) {
+        self.levels.iter_mut().for_each(FieldLevel::forget_recent);
+    }
+
     fn all_means(&mut self) -> impl Iterator<Item = &mut Vec<f64>> {
         let known = self.known.iter_mut().map(|known| &mut known.means);
         let waiting = self.waiting.iter_mut().map(|(_, means)| means);
-        known.chain(waiting).chain(&mut self.held)
+        known.chain(waiting).chain(&mut self.held).chain(&mut self.candidates)
     }
 
     /// Scores a row; the threshold is 1.
@@ -199,6 +210,29 @@ impl Level {
         self.nearest().get(field).map_or(0.0, |mean| self.positions[field].square(*mean).sqrt())
     }
 
+    /// The means of a little while ago, before anything that the view has just noticed.
+    pub fn earlier_means(&self) -> Vec<f64> {
+        self.levels.iter().map(FieldLevel::earlier_mean).collect()
+    }
+
+    /// The number of fields that have left these means.
+    pub fn moved_fields(&self, before: &[f64]) -> usize {
+        let fields = self.positions.iter().zip(before);
+        fields.filter(|(position, mean)| position.has_left(**mean)).count()
+    }
+
+    /// Leaves out all but the `switching` fields, for as long as they follow those.
+    pub fn begin_settling(&mut self, switching: &[usize]) {
+        for (field, level) in self.levels.iter_mut().enumerate() {
+            level.set_settling(!switching.contains(&field));
+        }
+    }
+
+    /// Whether some field is still following a switch.
+    pub fn is_settling(&self) -> bool {
+        self.levels.iter().any(FieldLevel::is_settling)
+    }
+
     /// Learns the last row. A row of an excursion is held until [`settle`](Self::settle).
     pub fn learn(&mut self, is_excursion: bool) {
         // Only means that do not overlap are learned.
@@ -224,6 +258,7 @@ impl Level {
         let before = self.waiting.partition_point(|(row, _)| *row < onset);
         self.held.extend(self.waiting.drain(before..).map(|(_, means)| means));
         self.held.push(self.means());
+        thin_out(&mut self.held);
     }
 
     fn learn_variation(&mut self) {
@@ -257,6 +292,17 @@ impl Level {
             }
             self.last_learned_row = self.rows;
         }
+    }
+
+    /// Ends an excursion that may be one of a habit. If it `is_habit`, all such are known from now
+    /// on.
+    pub fn settle_candidate(&mut self, is_habit: bool) {
+        self.candidates.append(&mut self.held);
+        if is_habit {
+            self.held = std::mem::take(&mut self.candidates);
+            self.settle(true);
+        }
+        thin_out(&mut self.candidates);
     }
 
     /// Makes means known, unless nearly the same ones are known already.
@@ -304,5 +350,12 @@ impl Level {
         if let Some(least) = least {
             *least = new;
         }
+    }
+}
+
+/// Drops every second of the means, if there are too many.
+fn thin_out(means: &mut Vec<Vec<f64>>) {
+    if means.len() > MAX_HELD {
+        *means = std::mem::take(means).into_iter().step_by(2).collect();
     }
 }

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cadence::Cadence;
 use crate::fourier::{BINS, FRAME_VALUES, power_spectrum};
+use crate::habit::Habit;
 use crate::quantile::quantile;
 
 /// The view applies at these rates, in values per second. Slower signals would take minutes to warm
@@ -39,10 +40,6 @@ const DEADBAND: f64 = 0.8;
 /// A band with less than this share of the strongest one's power holds only leakage and rounding
 /// errors.
 const POWER_FLOOR: f64 = 1e-6;
-/// Without training, a tone is normal once it has lasted for so many frames, or has come so many
-/// times.
-const MAX_EXCURSION_FRAMES: u64 = 2000;
-const MODE_VISITS: u32 = 3;
 /// The bands mean other frequencies once the rate has changed by this share.
 const RATE_TOLERANCE: f64 = 0.2;
 
@@ -81,8 +78,6 @@ fn raise(highest: &mut Powers, powers: &Powers) {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct ToneExcursion {
-    /// The band in which the tone began.
-    band: usize,
     highest: Powers,
     frames: u64,
 }
@@ -101,8 +96,7 @@ pub struct Spectrum {
     /// The known powers are those of training, and wear must not raise them.
     is_trained: bool,
     excursion: Option<ToneExcursion>,
-    /// For each band, the excursions that began in it and have ended.
-    visits: [u32; BANDS],
+    habit: Habit,
     tone: Option<Tone>,
 }
 
@@ -119,6 +113,13 @@ impl Spectrum {
     /// The new tone of the last frames.
     pub fn tone(&self) -> Option<Tone> {
         self.tone
+    }
+
+    /// Takes the tone that lasts for normal.
+    pub fn accept(&mut self) {
+        if let Some(excursion) = self.excursion.take() {
+            self.known.raise_to(&excursion.highest);
+        }
     }
 
     /// Records that the next value does not continue the last one.
@@ -157,13 +158,14 @@ impl Spectrum {
 
     /// Reports a tone in these powers, or else learns them.
     fn judge(&mut self, powers: Powers, rate: f64, strictness: f64) {
+        self.habit.pass(1.0);
         let (band, factor) = self.strongest_rise(&powers);
         let deadband = if self.excursion.is_some() { DEADBAND } else { 1.0 };
         let score = (factor / POWER_THRESHOLD).sqrt() / strictness;
         if score >= deadband {
             let hertz = self.peak_bin(band) * rate / FRAME_VALUES as f64;
             self.tone = Some(Tone { hertz, factor, score: score.max(1.0) });
-            self.extend_excursion(band, &powers);
+            self.extend_excursion(&powers);
         } else {
             self.learn(powers);
         }
@@ -216,16 +218,12 @@ impl Spectrum {
         around.map(|bin| bin as f64 * self.bins[bin]).sum::<f64>() / power.max(f64::MIN_POSITIVE)
     }
 
-    fn extend_excursion(&mut self, band: usize, powers: &Powers) {
+    fn extend_excursion(&mut self, powers: &Powers) {
         // The frames that led up to the tone may hold its onset.
         self.waiting.clear();
-        let excursion =
-            self.excursion.get_or_insert(ToneExcursion { band, ..ToneExcursion::default() });
+        let excursion = self.excursion.get_or_insert_default();
         raise(&mut excursion.highest, powers);
         excursion.frames += 1;
-        if excursion.frames >= MAX_EXCURSION_FRAMES && !self.is_trained {
-            self.known.raise_to(&excursion.highest);
-        }
     }
 
     /// Ends the excursion, and learns powers that are normal.
@@ -235,11 +233,10 @@ impl Spectrum {
             return;
         }
 
-        if let Some(ended) = ended {
-            self.visits[ended.band] += 1;
-            if self.visits[ended.band].is_multiple_of(MODE_VISITS) {
-                self.known.raise_to(&ended.highest);
-            }
+        if let Some(ended) = ended
+            && self.habit.visit(ended.frames as f64)
+        {
+            self.known.raise_to(&ended.highest);
         }
 
         self.waiting.push_back(powers);

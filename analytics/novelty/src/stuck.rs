@@ -1,11 +1,14 @@
 //! Detects a sensor that is stuck: its value no longer changes, or no longer comes.
 //!
-//! A *run* is a stretch of equal values, and is compared with the longest earlier one. The value of
+//! A *run* is a stretch of equal values, and is compared with the longest normal one. The value of
 //! that longest run is the *rest* value, such as 0 while a machine is off. If the field rests there
 //! habitually, runs of other values are compared only with each other. Nights at 0 then do not hide
-//! a sensor that is stuck at 70.
+//! a sensor that is stuck at 70. A run that was stuck is not learned, unless it is a [`Habit`].
 
 use serde::{Deserialize, Serialize};
+
+use crate::finding::JUST_BELOW_THRESHOLD;
+use crate::habit::Habit;
 
 /// Shorter runs of equal values are ignored.
 const MIN_RUN: u64 = 30;
@@ -17,8 +20,26 @@ const RUN_FACTOR: u64 = 5;
 /// likes.
 const MIN_CHANGES: u64 = 30;
 
+/// A machine may park after a second run of this length at a rest value.
+const MIN_HALT: u64 = 10;
+
+/// Fields that stop within so many values of each other stop for one reason.
+const STOP_TOGETHER: u64 = 10;
+
 fn score_run(run: u64, longest_earlier: u64) -> f64 {
     run as f64 / MIN_RUN.max(RUN_FACTOR * longest_earlier) as f64
+}
+
+/// What is known of the current run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+enum RunVerdict {
+    #[default]
+    Normal,
+    Stuck,
+    /// The machine is parked, so the length of the run says nothing of the sensor.
+    Parked,
+    /// It is known to be healthy, however long it gets.
+    Accepted,
 }
 
 /// Detects a value that stays the same for much longer than ever before.
@@ -30,8 +51,8 @@ pub struct Stuck {
     /// The value with the longest run, and the length of that run.
     rest_value: f64,
     rest_run: u64,
-    /// The rest value has had a second run of a similar length.
-    rests_habitually: bool,
+    /// The second longest run of the rest value, if it is of a similar length.
+    second_rest_run: u64,
     /// The longest run of any other value.
     longest_other: u64,
     /// The current run of missing values, and the longest earlier one.
@@ -39,14 +60,23 @@ pub struct Stuck {
     longest_missing: u64,
     /// How often the value has changed.
     changes: u64,
+    verdict: RunVerdict,
+    habit: Habit,
 }
 
 impl Stuck {
     /// Scores how long the value has been constant or missing: 1 or more is stuck.
     pub fn push(&mut self, value: f64) -> f64 {
+        self.count(value);
+        self.judge(1.0, None)
+    }
+
+    /// Takes a value without judging it.
+    pub(crate) fn count(&mut self, value: f64) {
+        self.habit.pass(1.0);
         if !value.is_finite() {
             self.missing += 1;
-            return self.score();
+            return;
         }
         self.end_missing_run();
         if self.value == Some(value) {
@@ -56,7 +86,33 @@ impl Stuck {
             self.value = Some(value);
             self.run = 1;
         }
-        self.score()
+    }
+
+    /// Scores the run that was last counted. It may take `patience` times as long, and any time if
+    /// it began when the machine parked, `parked` values ago.
+    pub(crate) fn judge(&mut self, patience: f64, parked: Option<u64>) -> f64 {
+        let score = self.score() / patience;
+        if score < 1.0 || self.verdict == RunVerdict::Accepted {
+            return score.min(JUST_BELOW_THRESHOLD);
+        }
+        let has_parked = parked.is_some_and(|parked| parked.abs_diff(self.run) <= STOP_TOGETHER);
+        if has_parked && self.missing == 0 {
+            self.verdict = RunVerdict::Parked;
+            return 0.0;
+        }
+        self.verdict = RunVerdict::Stuck;
+        score
+    }
+
+    /// Takes the current run for healthy.
+    pub(crate) fn accept(&mut self) {
+        self.verdict = RunVerdict::Accepted;
+    }
+
+    /// The length of the current run, if the field is where it always rests.
+    pub(crate) fn resting_run(&self) -> Option<u64> {
+        let is_resting = self.second_rest_run >= MIN_HALT && self.value == Some(self.rest_value);
+        (is_resting && self.missing == 0).then_some(self.run)
     }
 
     /// Whether the last value began a new run, of equal or of missing values.
@@ -66,36 +122,58 @@ impl Stuck {
 
     /// Ends the current run, since the next value comes much later.
     pub fn interrupt(&mut self) {
+        self.end_missing_run();
         self.end_run();
         self.value = None;
-        self.end_missing_run();
+    }
+
+    /// Closes the verdict on a run of this length, and returns whether the run is learned.
+    fn is_normal(&mut self, length: u64) -> bool {
+        match std::mem::take(&mut self.verdict) {
+            RunVerdict::Normal | RunVerdict::Accepted => true,
+            RunVerdict::Stuck => self.habit.visit(length as f64),
+            RunVerdict::Parked => false,
+        }
     }
 
     fn end_missing_run(&mut self) {
-        self.longest_missing = self.longest_missing.max(self.missing);
-        self.missing = 0;
+        let missing = std::mem::take(&mut self.missing);
+        // One lost value does not end the verdict on a run of equal ones.
+        if missing > self.longest_missing && missing >= self.run && self.is_normal(missing) {
+            self.longest_missing = missing;
+        }
     }
 
     fn end_run(&mut self) {
         let Some(value) = self.value else { return };
         self.changes += 1;
+        let was_stuck = self.verdict == RunVerdict::Stuck;
+        if !self.is_normal(self.run) {
+            return;
+        }
 
         let is_record = self.run > self.rest_run;
         let shorter = self.run.min(self.rest_run);
         if value == self.rest_value {
-            self.rests_habitually |= shorter >= MIN_RUN && RUN_FACTOR * shorter >= self.rest_run;
+            if RUN_FACTOR * shorter >= self.rest_run {
+                self.second_rest_run = self.second_rest_run.max(shorter);
+            }
         } else {
             // The longer of the two runs gives the rest value, so the shorter is that of another
             // value.
             self.longest_other = self.longest_other.max(shorter);
             if is_record {
-                self.rests_habitually = false;
+                self.second_rest_run = 0;
             }
         }
 
         if is_record {
             self.rest_value = value;
             self.rest_run = self.run;
+            // A run that was stuck is learned only as a habit, so there have been more.
+            if was_stuck {
+                self.second_rest_run = self.run;
+            }
         }
     }
 
@@ -104,7 +182,7 @@ impl Stuck {
             0.0
         } else if self.missing > 0 {
             score_run(self.missing, self.longest_missing)
-        } else if self.rests_habitually && self.value != Some(self.rest_value) {
+        } else if self.second_rest_run >= MIN_RUN && self.value != Some(self.rest_value) {
             score_run(self.run, self.longest_other)
         } else {
             score_run(self.run, self.rest_run)

@@ -34,6 +34,9 @@ const RARE_AFTER: u64 = 1000;
 const MODE_LEVELS: usize = 40;
 const MODE_SHARE: f64 = 0.1;
 
+/// A switch replaces a known one whose pace is within this share of its own.
+const SAME_SHARE: f64 = 0.25;
+
 /// Beyond this many, the switch that was seen least recently is forgotten.
 const MAX_SWITCHES: usize = 64;
 
@@ -98,6 +101,13 @@ impl Switches {
     /// Whether a rare switch out of a mode has recurred.
     pub fn has_modes(&self) -> bool {
         self.has_modes
+    }
+
+    /// Whether the last value is part of a known switch that is made at once, and not on a ramp.
+    pub fn is_in_abrupt_switch(&self) -> bool {
+        let jump = self.jump.filter(|jump| self.rows - jump.row >= COMPARE_AFTER);
+        let known = jump.and_then(|jump| self.recognise(&jump));
+        known.is_some_and(|known| (known.late - known.early).abs() <= known.late.abs() / 4.0)
     }
 
     pub fn push(&mut self, value: f64) -> SwitchPhase {
@@ -194,7 +204,9 @@ impl Switches {
     }
 
     fn remember(&mut self, switch: Switch) {
-        self.known.retain(|known| !known.is_like(&switch));
+        // A switch of twice the size is only just like this one, and has to stay known itself.
+        let is_same = |known: &Switch| (known.early / switch.early - 1.0).abs() <= SAME_SHARE;
+        self.known.retain(|known| !(known.is_like(&switch) && is_same(known)));
         if self.known.len() == MAX_SWITCHES {
             self.known.remove(0);
         }

@@ -14,7 +14,7 @@ const MINUTE: i64 = 60_000_000_000;
 const DAY: i64 = 1440;
 
 /// Noise with a deviation of 1 that depends on the row and the field alone.
-fn noise(row: i64, field: u64) -> f64 {
+pub fn noise(row: i64, field: u64) -> f64 {
     // The bits are mixed as in SplitMix64. A sum of four uniform numbers is roughly normal.
     let uniform = |part: u64| {
         let mut bits = (row as u64 * 1024 + field * 4 + part).wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -30,7 +30,7 @@ fn during(rows: Range<i64>, row: i64) -> f64 {
     f64::from(rows.contains(&row))
 }
 
-fn new_watch(fields: usize, per_day: f64) -> Watch {
+pub fn new_watch(fields: usize, per_day: f64) -> Watch {
     Watch::new(fields, FieldOptions::default()).with_alarms(per_day)
 }
 
@@ -133,7 +133,7 @@ fn a_level_of_one_mode_is_a_fault_in_another() {
 }
 
 #[test]
-fn a_short_fault_is_found_three_times_before_it_is_a_mode() {
+fn a_short_fault_is_found_each_time() {
     // The fault begins at row 1,500, and returns every 1,000 rows.
     let found = scan(DEFAULT_SENSITIVITY, 0..6000, |row| {
         let fault = if row > 1000 { 10.0 * during(500..560, row % 1000) } else { 0.0 };
@@ -141,7 +141,7 @@ fn a_short_fault_is_found_three_times_before_it_is_a_mode() {
     });
 
     let states = found.iter().filter(|finding| finding.kind == Kind::State);
-    assert_eq!(states.map(|finding| finding.start / 100).collect::<Vec<_>>(), [15, 25, 35]);
+    assert_eq!(states.map(|finding| finding.start / 100).collect::<Vec<_>>(), [15, 25, 35, 45, 55]);
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Detection and forecasts on public data sets, beside the best published result or a baseline.
 //!
 //! Each data set has a module. This one finds the sets in a folder, and has helpers to read their
-//! files. Labels are those of the data sets' authors.
+//! files. Labels are those of the data sets' authors, unless a module says otherwise.
 
+mod arms;
 mod asd;
 pub mod bolt;
 mod ett;
@@ -12,7 +13,9 @@ mod scoring;
 mod skab;
 mod speed;
 mod tep;
+mod turbines;
 mod ucr;
+mod ur10e;
 mod vus;
 
 use std::fs;
@@ -72,6 +75,22 @@ pub fn run(
         progress("UCR");
         figures.extend(Detector::both(|detector| ucr::run(&folder, detector))?);
     }
+    if is_wanted("arms", only) {
+        progress("simulated arms");
+        figures.extend(arms::run()?);
+    }
+    if let Some(folder) = sets.ur10e_folder
+        && is_wanted("UR10e", only)
+    {
+        progress("UR10e");
+        figures.extend(ur10e::run(&folder)?);
+    }
+    if let Some(file) = sets.turbine_file
+        && is_wanted("turbines", only)
+    {
+        progress("turbines");
+        figures.extend(turbines::run(&file)?);
+    }
     if let Some(file) = sets.ett_file {
         progress("ETTh1");
         figures.extend(ett::run(&file, only)?);
@@ -90,7 +109,21 @@ pub fn run(
 
 /// A filter that names one set of measurements skips the others.
 fn is_wanted(set: &str, only: &str) -> bool {
-    let names = ["NAB", "SKAB", "Tennessee", "UCR", "ETT", "ASD", "Bolt", "one value"];
+    let names = [
+        "NAB",
+        "SKAB",
+        "Tennessee",
+        "UCR",
+        "arms",
+        "UR10e",
+        "turbines",
+        "ETT",
+        "ASD",
+        "Bolt",
+        "one value",
+    ];
+    // The "arms" in "false alarms" name no set.
+    let only = only.replace("alarms", "");
     names.iter().all(|name| *name == set || !only.contains(name))
 }
 
@@ -99,6 +132,8 @@ struct DataSets {
     skab_folder: Option<PathBuf>,
     tep_folder: Option<PathBuf>,
     ucr_folder: Option<PathBuf>,
+    ur10e_folder: Option<PathBuf>,
+    turbine_file: Option<PathBuf>,
     ett_file: Option<PathBuf>,
     asd_files: Vec<PathBuf>,
 }
@@ -112,6 +147,8 @@ impl DataSets {
             skab_folder: folder_with("anomaly-free"),
             tep_folder: folder_with("d00.dat"),
             ucr_folder: path_of("ucr"),
+            ur10e_folder: path_of("dataset_ur10e"),
+            turbine_file: path_of(turbines::FILE),
             ett_file: path_of("ETTh1.csv"),
             asd_files: asd::files(data, MAX_DEPTH),
         }
@@ -123,6 +160,8 @@ impl DataSets {
             &self.skab_folder,
             &self.tep_folder,
             &self.ucr_folder,
+            &self.ur10e_folder,
+            &self.turbine_file,
             &self.ett_file,
         ];
         paths.iter().all(|path| path.is_none()) && self.asd_files.is_empty()

@@ -43,6 +43,12 @@ struct LabelledSeries {
     windows: Vec<LabelledWindow>,
 }
 
+/// Whether a finding begins with a row, and whether a silence ends with it.
+struct RowAlarms {
+    of_value: bool,
+    of_silence: bool,
+}
+
 /// The rows in which an alarm is expected, both ends included.
 #[derive(Clone, Copy)]
 struct LabelledWindow {
@@ -52,20 +58,27 @@ struct LabelledWindow {
 
 pub fn run(data: &Path, labels: &Path, detector: Detector) -> Result<Vec<Figure>, BenchError> {
     let corpus = read_corpus(data, labels)?;
-    let alarms: Vec<Vec<bool>> =
+    let alarms: Vec<Vec<RowAlarms>> =
         corpus.iter().map(|series| series.alarms(detector)).collect::<Result<_, _>>()?;
     let windows = corpus.iter().map(|series| series.windows.len()).sum::<usize>() as f64;
 
-    let figures = PROFILES.map(|profile| {
-        let scores =
-            corpus.iter().zip(&alarms).map(|(series, alarms)| series.score(alarms, &profile));
+    let figure = |profile: &CostProfile, counts_silences: bool| {
+        let scores = corpus.iter().zip(&alarms).map(|(series, alarms)| {
+            let counted =
+                alarms.iter().map(|row| row.of_value || (counts_silences && row.of_silence));
+            series.score(&Vec::from_iter(counted), profile)
+        });
         // The raw score runs from minus this cost to 1 for each window.
         let cost_of_silence = profile.missed_window * windows;
         let score = 100.0 * (scores.sum::<f64>() + cost_of_silence) / (windows + cost_of_silence);
-        let name = format!("NAB, {} series: score, {}", corpus.len(), profile.name);
+        let part = if counts_silences { "" } else { ", values only" };
+        let name = format!("NAB, {} series: score, {}{part}", corpus.len(), profile.name);
         Figure::of_runs(name, "", &[score], PEER, &[profile.best_score])
-    });
-    Ok(figures.into())
+    };
+    let mut figures = Vec::from_iter(PROFILES.iter().map(|profile| figure(profile, true)));
+    // Some series lack days of rows. Those outages are real, but NAB labels only values.
+    figures.push(figure(&PROFILES[0], false));
+    Ok(figures)
 }
 
 /// Reads the series that the file of labels names, as far as their folders exist.
@@ -103,14 +116,14 @@ impl LabelledSeries {
         ((PROBATION_SHARE * self.rows.len() as f64) as usize).min(MAX_PROBATION_ROWS)
     }
 
-    /// Tells for each row whether `tidewire detect` reports the beginning of a finding of any kind.
-    fn alarms(&self, detector: Detector) -> Result<Vec<bool>, BenchError> {
+    /// Tells for each row what `tidewire detect` reports there.
+    fn alarms(&self, detector: Detector) -> Result<Vec<RowAlarms>, BenchError> {
         let rows: Vec<_> =
             self.rows.iter().map(|(time, value)| (time * SECOND, vec![*value])).collect();
         let mut alarms = Vec::new();
         detector.follow(&rows, self.probation_rows(), &mut |ended, watch| {
-            let ends_silence = ended.iter().any(|finding| finding.kind == Kind::Silent);
-            alarms.push(watch.begun().next().is_some() || ends_silence);
+            let of_silence = ended.iter().any(|finding| finding.kind == Kind::Silent);
+            alarms.push(RowAlarms { of_value: watch.begun().next().is_some(), of_silence });
         })?;
         Ok(alarms)
     }

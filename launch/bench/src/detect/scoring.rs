@@ -1,13 +1,16 @@
 //! Runs the detector of `tidewire detect`, and counts its verdicts against labels.
 
 use tidewire_models::FitOptions;
-use tidewire_models::relations::{Fleet, Relations, TimedRow};
+use tidewire_models::relations::{Fleet, Relations, Subject, TimedRow};
+use tidewire_novelty::arm::Layout;
 use tidewire_novelty::{DEFAULT_SENSITIVITY, FieldOptions, Finding, Watch};
 
 use super::fail;
 use crate::{BenchError, Figure};
 
 pub const SECOND: i64 = 1_000_000_000;
+
+const BATCH_ROWS: usize = 256;
 
 /// The detector with the defaults of `tidewire detect`.
 pub fn watch(fields: usize) -> Watch {
@@ -16,8 +19,49 @@ pub fn watch(fields: usize) -> Watch {
 
 /// The default model of `tidewire train`, for a series without a name.
 pub fn train(rows: &[TimedRow]) -> Result<Relations, BenchError> {
+    train_named(&[], rows, None)
+}
+
+/// The same for fields with these names, and with a `base` as in `--base`.
+pub fn train_named(
+    names: &[String],
+    rows: &[TimedRow],
+    base: Option<&Relations>,
+) -> Result<Relations, BenchError> {
     let fleet = Fleet::from([(String::new(), rows.to_vec())]);
-    Relations::fit(&fleet, None, &FitOptions::default(), &mut |_| {}).map_err(fail)
+    let subject = Subject::new(names, Vec::new());
+    Relations::fit_subject(subject, &fleet, base, &FitOptions::default(), &mut |_| {}).map_err(fail)
+}
+
+/// The fields of a `JointState` with so many joints.
+pub fn joint_names(joints: usize) -> Vec<String> {
+    let quantities = ["position", "velocity", "effort"].into_iter();
+    quantities
+        .flat_map(|quantity| (0..joints).map(move |joint| format!("{quantity}[{joint}]")))
+        .collect()
+}
+
+/// What `tidewire detect` finds without a model in fields with these names.
+pub fn scan_untrained(names: &[String], rows: &[TimedRow]) -> Vec<Finding> {
+    let mut watch = watch(names.len());
+    if let Some(layout) = Layout::of(names).filter(Layout::has_positions) {
+        watch.expect_arm(&layout, None);
+    }
+    let mut found = Vec::new();
+    for batch in rows.chunks(BATCH_ROWS) {
+        watch.push_all(batch, |_, ended, _| found.extend(ended));
+    }
+    found.extend(watch.end());
+    found
+}
+
+pub fn is_in_alarm(time: i64, found: &[Finding]) -> bool {
+    found.iter().any(|finding| (finding.start..=finding.end).contains(&time))
+}
+
+pub fn percent_in_alarm(rows: &[TimedRow], found: &[Finding]) -> f64 {
+    let in_alarm = rows.iter().filter(|(time, _)| is_in_alarm(*time, found));
+    100.0 * in_alarm.count() as f64 / rows.len() as f64
 }
 
 /// Gives rows times that are `interval` ns apart.
@@ -91,9 +135,7 @@ impl Detector {
             }
         }
 
-        let is_flagged =
-            |time| findings.iter().any(|finding| (finding.start..=finding.end).contains(time));
-        Ok(later.iter().map(|(time, _)| is_flagged(time)).collect())
+        Ok(later.iter().map(|(time, _)| is_in_alarm(*time, &findings)).collect())
     }
 }
 
