@@ -95,6 +95,9 @@ def test_the_examples_run_beside_the_demo_of_the_wheel(start, monkeypatch):
     until(lambda: "oven: 24.0 at most, in 5 samples" in run(EXAMPLES / "query/query.py", "demo/plant", code=None).stdout)
     with tidewire.Participant(43) as exchange:
         assert exchange.reader("quotes", timeout=TIMEOUT).recv(TIMEOUT).data.ask > 0
+    with tidewire.Participant(42) as plant:
+        # The arm may be the last node to start, and its topics must be in the summary too.
+        assert len(plant.reader("joint_states", timeout=TIMEOUT).recv(TIMEOUT).data.position) > 0
     demo.interrupt()
     assert len(json.loads(demo.line())["topics"]) > 5
 

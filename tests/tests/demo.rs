@@ -134,8 +134,9 @@ fn wait_for_explanation(plant: &Path) {
     poll(DEMO_TIMEOUT, POLL_INTERVAL, "the collision is explained", || {
         let explanation = cli(&["query", "-d", text(plant), "--format", "csv", sql]).out;
         print!("{explanation}");
-        (explanation.contains("effort[2] is ") && explanation.contains(" N*m below what "))
-            .then_some(())
+        (explanation.contains("effort[2] is ")
+            && explanation.contains(" N*m below what the motion of the joints predicts"))
+        .then_some(())
     });
 }
 

@@ -19,7 +19,7 @@ use crate::arrivals::{Arrivals, Delivery, InputState, Loss, Route};
 use crate::event::{Detection, Phase};
 use crate::incident::{Evidence, Incidents};
 use crate::lane::{FindType, Lane};
-use crate::online::{Near, OnlineDetector, WatchScope};
+use crate::online::{CompanionRow, Near, OnlineDetector, WatchScope};
 use crate::{DetectError, DetectOptions, DetectStats};
 
 /// Runs models, and detectors without a model, on their topics.
@@ -49,8 +49,13 @@ impl Engine {
         find: &FindType<'_>,
         stats: Arc<DetectStats>,
     ) -> Result<Self, DetectError> {
-        let lanes = options.models.iter().map(|chosen| Lane::new(chosen, options, find));
-        Self::with_lanes(options, lanes.collect::<Result<_, _>>()?, stats)
+        let mut lanes = Vec::new();
+        for chosen in &options.models {
+            for part in 0..Lane::parts(chosen)? {
+                lanes.push(Lane::new(chosen, part, options, find)?);
+            }
+        }
+        Self::with_lanes(options, lanes, stats)
     }
 
     /// Starts with the lanes of some of the models; [`Self::add_lane`] takes the others.
@@ -162,7 +167,11 @@ impl Engine {
         let Self { lanes, untrained, scope, stats, .. } = self;
         stats.samples.fetch_add(1, Relaxed);
         match index {
-            InputIndex::Lane(index) => lanes[index].push(sample, delivery, scope, stats, out),
+            InputIndex::Lane(index) => {
+                if let Some(row) = lanes[index].push(sample, delivery, scope, stats, out) {
+                    pass_to_model(lanes, index, &row, delivery.now);
+                }
+            }
             InputIndex::Untrained(index) => {
                 untrained[index].push(sample, delivery, scope, stats, out)
             }
@@ -229,6 +238,9 @@ impl Engine {
     ) -> Result<(), DetectError> {
         let before = out.len();
         for (input, lane) in self.lanes.iter_mut().enumerate() {
+            if let Some(detector) = lane.online() {
+                detector.release_rows(now, &mut self.scope, &self.stats, out);
+            }
             lane.hand_over(now, &mut self.scope, &self.stats, out)?;
             lane.tick(now, state(input), &self.stats, out)?;
         }
@@ -246,6 +258,9 @@ impl Engine {
     pub fn finish(&mut self, now: i64, out: &mut Vec<Detection>) -> Result<(), DetectError> {
         let before = out.len();
         for lane in &mut self.lanes {
+            if let Some(detector) = lane.online() {
+                detector.release_rows(i64::MAX, &mut self.scope, &self.stats, out);
+            }
             lane.finish(now, &self.stats, out)?;
         }
         for detector in &mut self.untrained {
@@ -273,6 +288,17 @@ impl Engine {
         }
     }
 
+    /// Lets the detectors learn what goes on of the incidents that a person has marked as normal.
+    pub(crate) fn learn_accepted(&mut self, incidents: &Incidents) {
+        for (anomaly, seen) in incidents.accepted() {
+            let detectors =
+                self.lanes.iter_mut().filter_map(Lane::online).chain(&mut self.untrained);
+            for detector in detectors.filter(|detector| detector.topic() == anomaly.topic) {
+                detector.accept(anomaly, seen);
+            }
+        }
+    }
+
     /// Ends the incidents that the event time of their topics has left behind.
     pub(crate) fn end_past_incidents(
         &self,
@@ -284,7 +310,12 @@ impl Engine {
 
     /// The event time that all inputs of a topic have reached. One without writers holds nothing
     /// up.
-    fn event_time_of(&self, topic: &str, point: &str, state: &dyn Fn(usize) -> InputState) -> i64 {
+    pub(crate) fn event_time_of(
+        &self,
+        topic: &str,
+        point: &str,
+        state: &dyn Fn(usize) -> InputState,
+    ) -> i64 {
         let lanes = self.lanes.iter().map(|lane| (lane.topic(), lane.newest(point)));
         let untrained =
             self.untrained.iter().map(|detector| (detector.topic(), detector.newest(point)));
@@ -327,6 +358,17 @@ impl Engine {
         match self.locate(input) {
             InputIndex::Lane(index) => self.lanes[index].restore(saved, &mut self.scope),
             InputIndex::Untrained(index) => self.untrained[index].restore(saved, &mut self.scope),
+        }
+    }
+}
+
+/// Passes a row from the lane of a companion to that of its model.
+fn pass_to_model(lanes: &mut [Lane], companion: usize, row: &CompanionRow, now: i64) {
+    for index in 0..lanes.len() {
+        if lanes[index].is_part_with(&lanes[companion])
+            && let Some(detector) = lanes[index].online()
+        {
+            detector.push_companion(row, now);
         }
     }
 }

@@ -4,15 +4,43 @@
 //! something about a machine.
 
 use tidewire_bus::receipts::ARRIVAL_FIELD;
-use tidewire_csv::LABELS;
+use tidewire_csv::{LABELS, is_bookkeeping};
 use tidewire_idl::TypeHandle;
-use tidewire_stream::{Extractor, StreamError, is_bookkeeping};
+use tidewire_stream::{Extractor, StreamError};
+
+/// What ROS 2 calls the two parts of a pose.
+const PLACES: [&str; 2] = ["position", "translation"];
+const TURNS: [&str; 2] = ["orientation", "rotation"];
 
 /// Whether a number says something about a machine. Labels, time stamps, sequence numbers and ROS
 /// 2's covariances do not.
 pub fn is_measurement(field: &str) -> bool {
     let is_label = LABELS.iter().any(|label| label.eq_ignore_ascii_case(field));
     !is_label && !is_bookkeeping(field) && field != ARRIVAL_FIELD && !field.ends_with(".covariance")
+}
+
+/// Whether a field is part of a pose, by its name in ROS 2. A robot that works reaches new ones.
+pub(crate) fn is_pose(field: &str) -> bool {
+    let mut path = field.rsplit(['.', '[']);
+    let is_element = path.next().is_some_and(|member| member.ends_with(']'));
+    let is_of_part = path.next().is_some_and(|part| [PLACES, TURNS].as_flattened().contains(&part));
+    (is_element && is_of_part) || is_place(field) || is_orientation(field)
+}
+
+/// Whether a field says where in space a machine is.
+pub(crate) fn is_place(field: &str) -> bool {
+    is_component_of(PLACES, field) || ["latitude", "longitude"].contains(&field)
+}
+
+/// Whether a field says how a machine is turned in space.
+pub(crate) fn is_orientation(field: &str) -> bool {
+    is_component_of(TURNS, field)
+}
+
+fn is_component_of(vectors: [&str; 2], field: &str) -> bool {
+    let mut path = field.rsplit('.');
+    path.next().is_some_and(|member| ["x", "y", "z", "w"].contains(&member))
+        && path.next().is_some_and(|vector| vectors.contains(&vector))
 }
 
 /// Reads the named fields, or else all measurements, also those that only later samples have.

@@ -14,8 +14,9 @@ use tidewire_stream::Extractor;
 use crate::arrivals::MAX_CLOCK_SKEW_NS;
 use crate::fields::{LeftOutNotice, growing_extractor};
 use crate::forecast::rows::RowConsumer;
+use crate::machines::Machines;
 use crate::series_id::{SeriesId, qualified_field};
-use crate::{DetectError, DetectStats, point};
+use crate::{DetectError, DetectStats};
 
 /// Limits the forecast fields, summed over all series.
 const MAX_FIELDS: usize = 2000;
@@ -24,6 +25,7 @@ const MAX_FIELDS: usize = 2000;
 pub(crate) struct TopicSeries<T> {
     pub name: Arc<str>,
     extractor: Extractor,
+    machines: Machines,
     left_out: LeftOutNotice,
     /// The length of the intervals that are averaged over.
     interval_ns: i64,
@@ -57,6 +59,7 @@ impl<T: RowConsumer> TopicSeries<T> {
         Ok(Self {
             name: name.into(),
             extractor: growing_extractor(ty, fields)?,
+            machines: Machines::default(),
             left_out: LeftOutNotice::default(),
             interval_ns: every_ms.max(1).saturating_mul(1_000_000),
             empty,
@@ -102,10 +105,10 @@ impl<T: RowConsumer> TopicSeries<T> {
             return None;
         };
 
-        let key = SeriesId::new(&point::of_sample(&sample.info, row.point), row.group);
         if !row.concerned {
             return None;
         }
+        let key = self.machines.of_row(&sample.info, &row);
         if *total_fields >= MAX_FIELDS && !self.series.contains_key(&key) {
             return None;
         }

@@ -134,11 +134,10 @@ fn connect_sources(
 ) -> Result<Vec<(Source, SourceConsumer)>, DetectError> {
     let mut connections = Vec::new();
     for (index, lane) in engine.lanes().iter().enumerate() {
-        let header = lane.model().header();
-        let source = recording.find(lane.topic(), Some(&header.type_name))?.clone();
+        let source = recording.find(lane.topic(), Some(&lane.ty().name))?.clone();
         if let Source::Table(table) = &source {
             // This fails if the table lacks one of the model's fields.
-            recording.table_fields(table, &header.fields)?;
+            recording.table_fields(table, lane.fields())?;
         }
         match connections.iter_mut().find(|(known, _)| *known == source) {
             Some((_, SourceConsumer::Lanes(lanes))) => lanes.push(index),
@@ -179,6 +178,7 @@ impl RecordingScan {
             self.tick()?;
             self.engine.report(&mut self.detections, incidents);
             self.engine.end_past_incidents(incidents, &|_| InputState::Complete);
+            self.engine.learn_accepted(incidents);
         }
 
         match &self.consumers[source] {

@@ -22,6 +22,7 @@
 //! ```
 
 mod arrivals;
+mod companion_values;
 mod deprecated;
 mod discovery;
 mod engine;
@@ -34,6 +35,7 @@ mod history;
 pub mod incident;
 mod lane;
 mod live;
+mod machines;
 mod online;
 pub mod options;
 mod past;
@@ -44,8 +46,10 @@ mod series_id;
 mod state;
 pub mod stats;
 mod train;
+mod train_companions;
 mod train_relations;
 mod training_input;
+mod versions;
 
 #[allow(deprecated)]
 pub use deprecated::*;
@@ -66,4 +70,4 @@ pub use options::{DetectOptions, EventOptions, ModelRef, TrainOptions};
 pub use state::{StateDir, StateError};
 pub use stats::{DetectStats, LiveSnapshot, StatsSnapshot};
 pub use train::{Trained, learn, train};
-pub use train_relations::{TrainError, TrainedRelations, learn_relations};
+pub use train_relations::{TrainError, TrainedRelations, learn_relations, learn_relations_with};

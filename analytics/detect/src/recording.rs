@@ -3,6 +3,7 @@
 //! A *source* is a recorded topic or a table. The rows of a table are read as lines of line
 //! protocol ([`Row`]), so that both give samples. A topic and a table may have the same name.
 
+use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
@@ -11,9 +12,10 @@ use tidewire_idl::{InstanceState, Sample, TypeHandle, TypeRegistry, TypeSupport}
 use tidewire_qos::fnmatch::has_wildcard;
 use tidewire_qos::names;
 use tidewire_replay::{Damage, Selection, Source, Timeline};
+use tidewire_store::description::Descriptions;
 use tidewire_store::replication::shards::{INTERNAL_DATABASE, Share};
 use tidewire_store::rollups::Rollup;
-use tidewire_store::{DATABASE, Kind, StoreReader, TableName};
+use tidewire_store::{DATABASE, Kind, StoreReader, TableName, TopicMeta};
 use tidewire_stream::RecordedPoints;
 use tidewire_tiers::TIERS;
 use tidewire_types::line::Row;
@@ -21,6 +23,8 @@ use tidewire_types::line::Row;
 use crate::DetectError;
 use crate::discovery::is_data;
 use crate::fields::{is_measurement, warn_left_out};
+use crate::machines::apply_declaration;
+use crate::versions::{Conversion, common_type};
 
 /// An open recording, and the damage found in it.
 pub(crate) struct Recording<'a> {
@@ -29,6 +33,8 @@ pub(crate) struct Recording<'a> {
     types: &'a TypeRegistry,
     /// The topics, and after them the tables.
     sources: Vec<Source>,
+    /// The type in which a topic's samples are returned, where that is not its newest version.
+    read_as: HashMap<String, TypeHandle>,
 }
 
 /// Recorded samples, each with the index of its source.
@@ -36,6 +42,13 @@ pub(crate) struct RecordedSamples {
     timeline: Timeline,
     /// For each source, what gives its samples the collection points that they had on the bus.
     points: Vec<RecordedPoints>,
+    /// For each source, what it has declared to identify its machines.
+    declarations: Vec<Option<Declaration>>,
+}
+
+struct Declaration {
+    columns: Vec<String>,
+    is_table: bool,
 }
 
 impl Iterator for RecordedSamples {
@@ -45,6 +58,9 @@ impl Iterator for RecordedSamples {
         let mut item = self.timeline.next()?;
         if let Ok((source, sample)) = &mut item {
             self.points[*source].restore(sample);
+            if let Some(Declaration { columns, is_table }) = &self.declarations[*source] {
+                apply_declaration(sample, columns, *is_table);
+            }
         }
         Some(item)
     }
@@ -58,7 +74,7 @@ impl<'a> Recording<'a> {
             tracing::warn!("{lacks}");
         }
         let sources = Source::all(&reader);
-        Ok(Self { reader, damage: Damage::default(), types, sources })
+        Ok(Self { reader, damage: Damage::default(), types, sources, read_as: HashMap::new() })
     }
 
     /// Returns the recording in `slot`, and opens it first if the slot is empty.
@@ -157,8 +173,29 @@ impl<'a> Recording<'a> {
         }
     }
 
+    /// The type in which a topic is read for training. Unless fields are chosen, it has only the
+    /// members that all of the topic's versions have, so that no machine lacks one.
+    pub fn type_for_fields(
+        &mut self,
+        topic: &str,
+        fields: &[String],
+    ) -> Result<TypeHandle, DetectError> {
+        let mut ty = self.topic_type(topic)?;
+        if fields.is_empty() {
+            let versions = self.reader.types(topic);
+            ty = common_type(&ty, versions.iter().filter_map(|meta| meta.descriptor.as_ref()));
+        }
+        self.read_as(topic, ty.clone());
+        Ok(ty)
+    }
+
+    /// Returns the topic's samples in this version of its type from now on.
+    pub fn read_as(&mut self, topic: &str, ty: TypeHandle) {
+        self.read_as.insert(topic.to_owned(), ty);
+    }
+
     /// The type of the topic that was recorded under exactly this name.
-    pub fn topic_type(&self, name: &str) -> Result<TypeHandle, DetectError> {
+    fn topic_type(&self, name: &str) -> Result<TypeHandle, DetectError> {
         let recorded = self.reader.topics().into_iter().find(|topic| topic.meta.name == name);
         let type_name = recorded.map(|topic| topic.meta.type_name.clone()).unwrap_or_default();
         self.type_of(name, &type_name)
@@ -230,7 +267,43 @@ impl<'a> Recording<'a> {
     /// The selected samples in time order, with the collection points that they had on the bus.
     pub fn samples(&self, selection: &Selection) -> Result<RecordedSamples, DetectError> {
         let points = selection.sources.iter().map(|source| self.points_of(source)).collect();
-        Ok(RecordedSamples { timeline: Timeline::new(&self.reader, selection)?, points })
+        let conversions: Vec<_> =
+            selection.sources.iter().map(|source| self.conversions_of(source)).collect();
+        let timeline =
+            Timeline::rewritten(&self.reader, selection, move |source, meta, sample| {
+                let mut versions = conversions[source].iter();
+                if let Some((_, conversion)) = versions.find(|(known, _)| Arc::ptr_eq(known, meta))
+                {
+                    conversion.apply(sample);
+                }
+            })?;
+        Ok(RecordedSamples { timeline, points, declarations: self.declarations_of(selection) })
+    }
+
+    /// Detection goes on by the tags alone if the descriptions cannot be read.
+    fn declarations_of(&self, selection: &Selection) -> Vec<Option<Declaration>> {
+        let descriptions = Descriptions::read(self.reader.dir()).unwrap_or_default();
+        let declaration_of = |source: &Source| {
+            let (description, is_table) = match source {
+                Source::Table(table) => (descriptions.of(&table.database, &table.name), true),
+                Source::Topic(topic) => (descriptions.of(DATABASE, topic), false),
+            };
+            Some(Declaration { columns: description.machine?, is_table })
+        };
+        selection.sources.iter().map(declaration_of).collect()
+    }
+
+    /// The versions of a topic that differ from the type in which it is read.
+    fn conversions_of(&self, source: &Source) -> Vec<(Arc<TopicMeta>, Conversion)> {
+        let Source::Topic(topic) = source else { return Vec::new() };
+        let chosen = self.read_as.get(topic).cloned();
+        let Some(ty) = chosen.or_else(|| self.topic_type(topic).ok()) else { return Vec::new() };
+
+        let with_conversion = |meta: Arc<TopicMeta>| {
+            let conversion = Conversion::between(meta.descriptor.as_ref()?, &ty)?;
+            Some((meta, conversion))
+        };
+        self.reader.types(topic).into_iter().filter_map(with_conversion).collect()
     }
 
     fn points_of(&self, source: &Source) -> RecordedPoints {

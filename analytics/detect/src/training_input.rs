@@ -12,6 +12,7 @@ use tidewire_stream::{Extractor, Row, SeriesKey, StreamError};
 use tidewire_types::event::FaultTruth;
 use tidewire_types::line;
 
+use crate::machines::Machines;
 use crate::recording::Recording;
 use crate::{DetectError, TrainOptions, point};
 
@@ -42,6 +43,7 @@ pub(crate) fn read_healthy_rows(
         Selection { sources: vec![source], points, start: options.start, end: options.end };
 
     let mut undecodable = 0;
+    let mut machines = Machines::default();
     recording.for_each_sample(&selection, |sample| {
         let Ok(row) = extractor.read(&sample.payload) else {
             undecodable += 1;
@@ -51,7 +53,8 @@ pub(crate) fn read_healthy_rows(
         let time = sample.info.source_time;
         let is_chosen = !filters_rows || point::is_chosen(&point, row.group, is_wanted);
         if row.concerned && is_chosen && !faults.iter().any(|fault| fault.covers(&point, time)) {
-            let key = SeriesKey::new(&topic, &point, row.group);
+            let machine = machines.of_row(&sample.info, &row);
+            let key = SeriesKey::new(&topic, &machine.point, &machine.group);
             visit(key, Row { time, sequence: sample.info.sequence, values: row.values.to_vec() });
         }
     })?;
@@ -67,7 +70,7 @@ pub(crate) fn source_extractor(
     for_topic: fn(&TypeHandle, &[String]) -> Result<Extractor, StreamError>,
 ) -> Result<Extractor, DetectError> {
     match source {
-        Source::Topic(topic) => Ok(for_topic(&recording.topic_type(topic)?, fields)?),
+        Source::Topic(topic) => Ok(for_topic(&recording.type_for_fields(topic, fields)?, fields)?),
         Source::Table(table) => {
             let fields = recording.table_fields(table, fields)?;
             Ok(Extractor::new(&line::Row::descriptor(), Some(&fields))?)

@@ -14,8 +14,8 @@ use tidewire_bus::origin::{Origin, any_point_at};
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter};
 use tidewire_detect::{
-    DetectError, DetectOptions, DetectStats, LiveOptions, Phase, TrainOptions, run_with, scan,
-    train,
+    DetectError, DetectOptions, DetectStats, LiveOptions, Phase, StateDir, TrainOptions, run_with,
+    scan, train,
 };
 use tidewire_idl::{Codec, Encoding, Sample, SampleInfo, TypeHandle, TypeRegistry, TypeSupport};
 use tidewire_models::Kind;
@@ -30,6 +30,7 @@ use crate::common::*;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 // The levels of a ROS `DiagnosticStatus`.
+const OK: u64 = 0;
 const WARN: u64 = 1;
 const ERROR: u64 = 2;
 const STALE: u64 = 3;
@@ -48,6 +49,10 @@ struct Detector {
 
 impl Detector {
     fn start(domain: u16, options: DetectOptions) -> Self {
+        Self::start_with(domain, options, LiveOptions::default())
+    }
+
+    fn start_with(domain: u16, options: DetectOptions, live: LiveOptions) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let stats = Arc::new(DetectStats::default());
         let thread = std::thread::spawn({
@@ -55,7 +60,7 @@ impl Detector {
             let stats = stats.clone();
             move || {
                 let participant = join(domain, "detector");
-                let live = LiveOptions::default().with_ros(true);
+                let live = live.with_ros(true);
                 let types = tidewire_types::registry();
                 run_with(&participant, &types, &options, live, &stop, &stats, |_| {})
             }
@@ -65,10 +70,14 @@ impl Detector {
 
     /// Writes the payloads 1 ms apart in event time, never far ahead of the detector.
     fn feed(&self, writer: &RawWriter, payloads: &[Vec<u8>]) {
+        self.feed_from(0, writer, payloads);
+    }
+
+    fn feed_from(&self, first_row: usize, writer: &RawWriter, payloads: &[Vec<u8>]) {
         writer.wait_for_readers(1, TIMEOUT).unwrap();
         let before = self.stats.snapshot().samples;
         for (row, payload) in payloads.iter().enumerate() {
-            writer.write(payload, time_of_row(row), None).unwrap();
+            writer.write(payload, time_of_row(first_row + row), None).unwrap();
             if row % 200 == 199 {
                 until("the detector has the samples", || {
                     self.stats.snapshot().samples > before + row as u64
@@ -100,7 +109,14 @@ impl DiagnosticsReader {
 
     /// Waits for the next message and returns its first status.
     fn next(&self) -> Json {
-        let sample = self.reader.recv_timeout(TIMEOUT).unwrap().expect("a diagnostic");
+        self.status_of(&self.reader.recv_timeout(TIMEOUT).unwrap().expect("a diagnostic"))
+    }
+
+    fn take(&self) -> Option<Json> {
+        self.reader.take().unwrap().map(|sample| self.status_of(&sample))
+    }
+
+    fn status_of(&self, sample: &Sample) -> Json {
         self.codec.decode(&sample.payload).unwrap().to_json()["status"][0].take()
     }
 
@@ -217,10 +233,59 @@ fn a_model_of_a_type_that_only_the_bridge_announces_tells_the_faulty_robot() {
     assert!(values.contains(&json!({ "key": "topic", "value": "/motor" })), "{status}");
     assert!(values.contains(&json!({ "key": "incident", "value": incident.id })), "{status}");
 
+    // A node that starts later hears of it too.
+    expect_new_anomaly(&DiagnosticsReader::new(&bridge, "rt/robot2/diagnostics"), &long_point);
+
     // The fault lasts, so the robot must not be told that it is over.
     detector.stop();
     while robot2.next()["level"] != STALE {}
     assert!(local.is_empty() && robot1.is_empty());
+}
+
+#[test]
+fn a_robot_is_told_of_a_fault_that_has_ended_while_the_detector_was_down() {
+    let state = tempfile::tempdir().unwrap();
+    let domain = free_domain();
+    let start = || {
+        let options = DetectOptions { topics: vec!["vibration".into()], ..Default::default() };
+        let live = LiveOptions::default().with_state(StateDir::lock(state.path()).unwrap());
+        Detector::start_with(domain, options, live.unwrap())
+    };
+    let robot = join(domain, "robot");
+    let topic = RawTopic::new("vibration", Vibration::TYPE_NAME, true);
+    let writer = robot.raw_writer_of(&topic, &Vibration::descriptor(), &Qos::reliable()).unwrap();
+    let mut values = vibration("pump1", 60, 5, |_| false);
+    values[3_000..8_000].iter_mut().for_each(|axes| axes.x += 30.0);
+    let payloads: Vec<Vec<u8>> = values.iter().map(payload).collect();
+
+    let detector = start();
+    let listener = DiagnosticsReader::new(&robot, "rt/diagnostics");
+    detector.feed(&writer, &payloads[..6_000]);
+    expect_new_anomaly(&listener, "pump1");
+    detector.stop();
+    while listener.next()["level"] != STALE {}
+    until("the reader to leave", || writer.matched_readers() == 0);
+    for (row, payload) in payloads.iter().enumerate().take(10_000).skip(6_000) {
+        writer.write(payload, time_of_row(row), None).unwrap();
+    }
+
+    let detector = start();
+    // The detector looks at the event time only twice a second, and needs to see it pass.
+    let mut first_row = 10_000;
+    let mut status = None;
+    until("a status", || {
+        if let Some(rows) = payloads.get(first_row..first_row + 200) {
+            detector.feed_from(first_row, &writer, rows);
+            first_row += 200;
+        }
+        // This keeps the rows from running out between two looks.
+        std::thread::sleep(Duration::from_millis(20));
+        status = listener.take();
+        status.is_some()
+    });
+    detector.stop();
+    let status = status.unwrap();
+    assert_eq!(status["level"], OK, "{status}");
 }
 
 /// Where a proxy writer says that its samples come from, and how their anomaly is reported.

@@ -223,3 +223,21 @@ fn verdicts_survive_damage_to_the_rest_of_the_state() {
     let next = scan_tank(1, &[Fault { rows: 700..705, ..FLUSH }], &mut incidents);
     assert_eq!(incident_at(&next.incidents, 700).verdict, Verdict::Normal);
 }
+
+#[test]
+fn what_goes_on_of_an_incident_that_is_marked_as_normal_is_learned() {
+    const NEW_PUMP: Fault = Fault { field: FLOW, rows: 600..ROWS_PER_DAY, offset: 5.0 };
+    const LEAK: Fault = Fault { field: LEVEL, rows: 1200..1300, offset: -5.0 };
+    let unmarked = scan_tank(0, &[NEW_PUMP], &mut Incidents::default());
+    let mut seen = incident_at(&unmarked.incidents, 600).clone();
+    assert_eq!(seen.end_ns, START + (ROWS_PER_DAY - 1) * MINUTE, "it lasts to the end");
+
+    // The operator has marked it while it was going on.
+    seen.end_ns = START + 800 * MINUTE;
+    let review = Review::new(&seen, Verdict::Normal, "a larger pump");
+    let found = scan_tank(0, &[NEW_PUMP, LEAK], &mut Incidents::new(Vec::new(), vec![review]));
+
+    assert!(incident_at(&found.incidents, 600).end_ns < START + 900 * MINUTE, "{found:#?}");
+    let leak = incident_at(&found.incidents, 1200);
+    assert_eq!((&*leak.fields[0].name, leak.verdict), ("level", Verdict::Unreviewed));
+}

@@ -1,6 +1,7 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
 mod common;
+mod companions;
 mod delivery;
 mod fleet;
 mod incidents;

@@ -1,7 +1,8 @@
 //! A live detector with a model: its state across restarts, and the samples that it has missed.
 //!
 //! The model has never seen the simulated pump, so the detector calibrates itself on the first
-//! rows. It keeps that calibration in `learned.bin` in its state folder.
+//! rows. It keeps that calibration in `learned.bin` in its state folder. So does a detector without
+//! a model, with the faults that are going on.
 
 use std::ops::Range;
 use std::path::Path;
@@ -129,4 +130,29 @@ fn a_calibration_survives_a_restart_and_the_downtime_raises_no_alarm() {
 
     // A detector without the calibration takes the worn pump for normal.
     assert_eq!(pump.run_detector(&options, &damaged_state, 14_000..16_000), NOTHING_TO_REPORT);
+}
+
+#[test]
+fn a_fault_that_outlasts_a_long_downtime_is_the_same_anomaly_and_one_that_has_ended_is_none() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = DetectOptions { topics: vec!["vibration".into()], ..DetectOptions::default() };
+    let domain = free_domain();
+    let plant = join(domain, "plant");
+    let writer = plant.writer::<Vibration>("vibration", &Qos::reliable()).unwrap();
+    let mut values = vibration("pump9", 40, 5, |_| false);
+    values[3_000..25_000].iter_mut().for_each(|axes| axes.x += 30.0);
+    let pump = Pump { domain, writer, values };
+
+    let first = pump.run_detector(&options, dir.path(), 0..4_000).anomalies;
+    pump.write(4_000..20_000);
+    let second = pump.run_detector(&options, dir.path(), 20_000..21_000).anomalies;
+    pump.write(21_000..30_000);
+    let third = pump.run_detector(&options, dir.path(), 30_000..33_000).anomalies;
+
+    // The anomaly has the start of the fault, and so joins its incident.
+    let starts = |anomalies: &[Anomaly]| {
+        Vec::from_iter(anomalies.iter().map(|anomaly| (anomaly.start_ns - START) / (100 * MS)))
+    };
+    assert_eq!((starts(&first), starts(&second)), (vec![30], vec![30]), "{first:?} {second:?}");
+    assert_eq!(third, []);
 }

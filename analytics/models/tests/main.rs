@@ -8,3 +8,4 @@ mod relations;
 mod skab;
 mod training;
 mod turbines;
+mod vehicles;

@@ -101,17 +101,20 @@ fn a_base_model_knows_the_speeds_that_a_short_history_lacks() {
 }
 
 #[test]
-fn a_deviation_that_lasts_is_accepted_and_hides_no_later_one() {
+fn a_deviation_lasts_until_it_is_accepted_and_then_hides_no_later_one() {
     let model = fit(&fleet_of_one("fan", fan(0..800, 2.0)), None);
-    let mut later = fan(800..3800, 2.0);
+    let mut later = fan(800..4300, 2.0);
     add_power(&mut later, 15.0);
-    add_power(&mut later[2800..], 40.0);
+    add_power(&mut later[3300..], 40.0);
+    let (_, mut residuals) = model.start("fan", later[0].0, ALARMS_PER_DAY);
 
-    let found = alarm_rows(&model, "fan", &later, ALARMS_PER_DAY);
+    let before = residuals.push_all(&model, &later[..3000]).unwrap();
+    residuals.accept(&model);
+    let after = residuals.push_all(&model, &later[3000..]).unwrap();
 
-    assert!(found.contains(&1000), "the first deviation is reported");
-    assert!(!found.contains(&2500), "it has been accepted");
-    assert!(found.contains(&2900), "the second deviation is reported");
+    assert!(before[2900][POWER].score >= 1.0, "the first deviation goes on");
+    assert!(after[200][POWER].score < 1.0, "it has been accepted");
+    assert!(after[400][POWER].score >= 1.0, "the second deviation is reported");
 }
 
 /// A trial trains on the earlier rows, and counts the rows in alarm among the last fifth.
@@ -283,16 +286,19 @@ fn a_direction_may_pass_north() {
 }
 
 #[test]
-fn a_new_machine_inherits_what_its_fleet_tolerates() {
+fn a_new_machine_does_not_inherit_what_its_fleet_tolerates() {
     // The tolerance is set and read through the model's serialized form.
     let mut fleet =
         serde_json::to_value(fit(&fleet_of_one("old", fan(0..900, 3.0)), None)).unwrap();
     fleet["tolerance"] = serde_json::json!({"events": 2.5, "states": 2.0});
-    let base: Relations = serde_json::from_value(fleet.clone()).unwrap();
+    let base: Relations = serde_json::from_value(fleet).unwrap();
 
-    let adapted = fit(&fleet_of_one("new", fan(5000..5100, 3.0)), Some(&base));
+    let [adapted, alone] = [Some(&base), None].map(|base| {
+        let model = fit(&fleet_of_one("new", fan(5000..5100, 3.0)), base);
+        serde_json::to_value(model).unwrap()["tolerance"].take()
+    });
 
-    assert_eq!(serde_json::to_value(adapted).unwrap()["tolerance"], fleet["tolerance"]);
+    assert_eq!(adapted, alone);
 }
 
 /// Simulates a load a little above `size`, and an output that is lower by `loss`.
@@ -343,4 +349,103 @@ fn rare_high_loads_in_the_history_are_no_outages() {
     });
 
     assert_eq!(fit(&fleet_of_one("drive", rows.collect()), None).outages(), None);
+}
+
+#[test]
+fn a_fault_shows_at_a_full_load_that_the_history_has_often_seen() {
+    // The press works at full load in 40 of 400 rows.
+    let press = |row: i64, extra: f64| {
+        let load = if row % 400 < 40 { 95.0 } else { 40.0 } + jitter(row, 47) / 5.0;
+        (row * MINUTE, vec![load, load / 5.0 + extra + jitter(row, 13) / 100.0])
+    };
+    let model = fit(&fleet_of_one("press", (0..6000).map(|row| press(row, 0.0)).collect()), None);
+    let alarms_with = |extra| {
+        let later: Vec<TimedRow> = (6000..6040).map(|row| press(row, extra)).collect();
+        alarm_rows(&model, "press", &later, ALARMS_PER_DAY).len()
+    };
+
+    assert_eq!(alarms_with(0.0), 0);
+    assert!(alarms_with(1.0) > 35);
+}
+
+/// Simulates the speed of a pump that runs in 300 of 700 rows, and its temperature, which lags.
+fn warming_pump(rows: Range<i64>) -> Vec<TimedRow> {
+    let mut heat = 0.0;
+    let all = (0..rows.end).map(|row| {
+        let is_on = f64::from(row % 700 < 300);
+        heat += (25.0 * is_on - heat) / 20.0;
+        (
+            row * MINUTE,
+            vec![is_on * (1000.0 + jitter(row, 11)), 20.0 + heat + jitter(row, 13) / 30.0],
+        )
+    });
+    all.skip(rows.start as usize).collect()
+}
+
+#[test]
+fn a_warm_up_is_no_fault_but_too_much_heat_in_it_is() {
+    const CELSIUS: usize = 1;
+    let model = fit(&fleet_of_one("pump", warming_pump(0..4200)), None);
+    assert_eq!(model.leaders(CELSIUS), [SPEED]);
+
+    // The detector begins while the pump cools down.
+    let mut later = warming_pump(7310..9000);
+    later[1100..1130].iter_mut().for_each(|(_, row)| row[CELSIUS] += 3.0);
+    let found = model.scan("pump", &later, ALARMS_PER_DAY).unwrap();
+
+    let states = found.iter().filter(|finding| finding.kind == Kind::State);
+    assert_eq!(Vec::from_iter(states.map(|finding| finding.start)), [later[1100].0]);
+}
+
+#[test]
+fn a_model_thins_out_faster_rows_and_declines_slower_ones() {
+    // The output follows the load half a minute later.
+    let drive = |second: i64| {
+        let load = |second: i64| (second as f64 / 400.0).sin() + (second as f64 / 170.0).sin();
+        let fault = if (300_000..303_000).contains(&second) { 0.5 } else { 0.0 };
+        let output = load(second - 30) + fault + jitter(second, 13) / 500.0;
+        (second * MINUTE / 60, vec![load(second), output])
+    };
+    let rows = |seconds: Range<i64>, step| Vec::from_iter(seconds.step_by(step).map(drive));
+    let model = fit(&fleet_of_one("drive", rows(0..54_000, 60)), None);
+
+    let faster = rows(290_000..310_000, 2);
+    let found = alarm_rows(&model, "drive", &faster, ALARMS_PER_DAY);
+    assert!(found.len() > 1400 && found.iter().all(|row| (5000..6600).contains(row)), "{found:?}");
+
+    let slower = rows(290_000..310_000, 600);
+    let (_, mut residuals) = model.start("drive", slower[0].0, ALARMS_PER_DAY);
+    let deviations = residuals.push_all(&model, &slower).unwrap();
+    assert!(residuals.is_too_slow(&model) && !residuals.is_judging());
+    assert!(deviations.iter().flatten().all(|deviation| deviation.score == 0.0));
+}
+
+#[test]
+fn a_base_model_without_a_gain_is_dropped() {
+    // In the old machine the fields have nothing to do with each other, and drift.
+    let unrelated = (0..3000).map(|row| {
+        (
+            row * MINUTE,
+            vec![row as f64 / 300.0 + jitter(row, 47) / 10.0, row as f64 / 500.0 + jitter(row, 13)],
+        )
+    });
+    let base = fit(&fleet_of_one("old", unrelated.collect()), None);
+    let model = fit(&fleet_of_one("new", drive(0..80, 10.0, 0.0)), Some(&base));
+
+    assert_eq!(serde_json::to_value(&model).unwrap()["start"]["from_other"], false);
+    assert!(alarm_rows(&model, "new", &drive(80..180, 10.0, 2.0), ALARMS_PER_DAY).len() > 90);
+}
+
+#[test]
+fn a_model_file_from_before_rates_lags_and_arms_still_finds_a_fault() {
+    // It has learned the first 90 rows of `drive` at the size 10.
+    let file = include_bytes!("before-rates.twm");
+    let model = tidewire_models::Model::from_bytes(file, "before-rates.twm").unwrap();
+    let alarms_with = |loss| {
+        alarm_rows(model.relations().unwrap(), "", &drive(100..200, 10.0, loss), ALARMS_PER_DAY)
+            .len()
+    };
+
+    assert_eq!(alarms_with(0.0), 0);
+    assert!(alarms_with(2.0) > 90);
 }

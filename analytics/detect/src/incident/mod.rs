@@ -6,6 +6,7 @@
 mod evidence;
 mod excursion;
 mod explanation;
+mod left_over;
 mod recent;
 mod record;
 mod similarity;

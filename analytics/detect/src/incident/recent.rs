@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use tidewire_types::event::Anomaly;
 
+use super::record::has_tags;
 use super::{Evidence, Incident, Notice, Review, Verdict};
 use crate::{Detection, Near, Phase};
 
@@ -63,10 +64,10 @@ impl IncidentOutline {
 impl RecentIncident {
     pub fn new(incident: Incident, tags: String, join_gap: i64) -> Self {
         Self {
+            strongest: incident.score,
             incident,
             tags,
             join_gap,
-            strongest: 0.0,
             open: Vec::new(),
             withheld: Vec::new(),
             covered_by: None,
@@ -76,6 +77,10 @@ impl RecentIncident {
 
     pub fn has_open_anomalies(&self) -> bool {
         !self.open.is_empty()
+    }
+
+    pub fn open_anomalies(&self) -> impl Iterator<Item = &Anomaly> {
+        self.open.iter().map(|open| &open.anomaly)
     }
 
     /// Whether an anomaly from `start` to `end` is close enough in time to join.
@@ -153,11 +158,8 @@ impl RecentIncident {
         })
     }
 
-    /// The names of an anomaly's fields begin with the tags of its machine.
     fn is_machine_of(&self, anomaly: &Anomaly) -> bool {
-        let Some(field) = anomaly.fields.first() else { return true };
-        self.tags.is_empty()
-            || field.strip_prefix(&self.tags).is_some_and(|name| name.starts_with('/'))
+        anomaly.fields.first().is_none_or(|field| has_tags(field, &self.tags))
     }
 
     /// An anomaly has up to two notices, so only those that open one are counted.

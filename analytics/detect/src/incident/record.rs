@@ -72,7 +72,22 @@ impl Review {
     }
 }
 
+/// The name of a field begins with the tags of its machine.
+pub(super) fn has_tags(field: &str, tags: &str) -> bool {
+    tags.is_empty() || field.strip_prefix(tags).is_some_and(|name| name.starts_with('/'))
+}
+
 impl Incident {
+    pub(super) fn is_of_machine(&self, point: &str, tags: &str) -> bool {
+        self.point == point && self.fields.iter().any(|field| has_tags(&field.name, tags))
+    }
+
+    /// Its collection point, and the tags with which the names of its fields begin.
+    pub(super) fn machine(&self) -> (&str, &str) {
+        let tags = self.fields.first().and_then(|field| field.name.rsplit_once('/'));
+        (&self.point, tags.map_or("", |(tags, _)| tags))
+    }
+
     /// The field that became anomalous first; of several, the one with the largest share.
     pub fn first(&self) -> Option<&Field> {
         self.fields.iter().min_by_key(|field| field.start_ns)

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use tidewire_stream::fields_hash;
 use tidewire_types::event::Anomaly;
 
+use super::left_over::LeftOver;
 use super::recent::{IncidentOutline, RecentIncident};
 use super::{Evidence, Incident, Review, Similar, Verdict};
 use crate::{Detection, Near, Phase};
@@ -45,6 +46,9 @@ pub struct Incidents {
     reviews: BTreeMap<String, Review>,
     /// The incidents that an anomaly may join, by collection point.
     recent: BTreeMap<String, Vec<RecentIncident>>,
+    /// Whether the history is that of an earlier run, whose last incidents may go on.
+    has_restarted: bool,
+    left_over: Vec<LeftOver>,
     /// The number of anomalies that are or were withheld, and have not been released.
     withheld: u64,
     notices: Vec<Notice>,
@@ -92,16 +96,41 @@ impl Incidents {
         self.withheld
     }
 
+    /// The open anomalies of the incidents that a person has marked as normal, each with the time up
+    /// to which that person has seen it.
+    pub(crate) fn accepted(&self) -> impl Iterator<Item = (&Anomaly, i64)> {
+        let normal = self
+            .recent
+            .values()
+            .flatten()
+            .filter(|recent| recent.incident.verdict == Verdict::Normal);
+        let marked =
+            normal.filter_map(|recent| Some((recent, self.reviews.get(&recent.incident.id)?)));
+        marked.flat_map(|(recent, review)| {
+            recent.open_anomalies().map(|anomaly| (anomaly, review.incident().end_ns))
+        })
+    }
+
     /// Takes what there is to report, in order.
     pub(crate) fn take_notices(&mut self) -> impl Iterator<Item = Notice> {
         self.notices.drain(..)
     }
 
-    /// Ends the incidents that an earlier run of the detector has left ongoing.
+    /// Ends the incidents that an earlier run of the detector has left ongoing. An anomaly that
+    /// follows one closely enough opens it again.
     pub(crate) fn end_history(&mut self) {
+        self.has_restarted = true;
+        self.left_over = LeftOver::among(self.history.iter());
         for incident in &mut self.history {
             incident.ongoing = false;
         }
+    }
+
+    /// Takes the last incidents from before the restart whose machines have been watched for long
+    /// enough since. `newest` gives the event time of a topic at a collection point.
+    pub(crate) fn take_left_over(&mut self, newest: impl Fn(&str, &str) -> i64) -> Vec<Incident> {
+        let settled = self.left_over.extract_if(.., |left_over| left_over.advance(&newest));
+        settled.map(|left_over| left_over.incident).collect()
     }
 
     /// Whether this is the current review of its incident.
@@ -165,6 +194,20 @@ impl Incidents {
         }
 
         let Evidence { fields, tags, .. } = evidence;
+        let is_first_of_machine = of_point.iter().all(|recent| recent.tags != *tags);
+        if self.has_restarted
+            && is_first_of_machine
+            && let Some(last) =
+                self.history.iter().rfind(|incident| incident.is_of_machine(&anomaly.point, tags))
+        {
+            let mut last = last.clone();
+            let mut left_over = self.left_over.iter().filter(|left| left.incident.id == last.id);
+            if left_over.any(|left_over| left_over.is_continued_by(anomaly)) {
+                last.end_ns = last.end_ns.max(anomaly.start_ns);
+            }
+            of_point.push(RecentIncident::new(last, tags.clone(), join_gap));
+        }
+
         let start_ns = fields.values().map(|field| field.start_ns).fold(anomaly.start_ns, i64::min);
         let end_ns = fields.values().map(|field| field.end_ns).fold(anomaly.end_ns, i64::max);
         let joined = of_point.iter().rposition(|recent| {
@@ -272,4 +315,78 @@ fn incident_id(origin: &str, anomaly: &Anomaly, tags: &str, others: &[RecentInci
         hash = fields_hash(origin, &key);
     }
     hash[hash.len() - ID_DIGITS..].to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: i64 = 1_000_000_000;
+
+    /// Adds an anomaly of a machine with a row a second, and returns its incident.
+    fn add(incidents: &mut Incidents, tags: &str, seconds: std::ops::Range<i64>) -> Incident {
+        let anomaly = Anomaly {
+            point: "pumps".into(),
+            topic: "pump".into(),
+            start_ns: seconds.start * SECOND,
+            end_ns: seconds.end * SECOND,
+            score: 3.0,
+            threshold: 1.0,
+            fields: vec![format!("{tags}/bar")],
+            model: "novelty/state".into(),
+        };
+        let mut evidence = Evidence::of(&anomaly).of_machine(tags);
+        evidence.step = SECOND;
+        for phase in [Phase::Opened, Phase::Closed] {
+            let detection = Detection { phase, noticed: 0, anomaly: anomaly.clone() };
+            incidents.add(detection, None, &evidence, 0);
+        }
+        let mut history = incidents.history.iter();
+        history.rfind(|incident| incident.is_of_machine("pumps", tags)).unwrap().clone()
+    }
+
+    fn restarted(stopped: &mut Incidents, reviews: Vec<Review>) -> Incidents {
+        stopped.advance(|_, _| i64::MAX);
+        after_crash(stopped, reviews)
+    }
+
+    fn after_crash(crashed: &Incidents, reviews: Vec<Review>) -> Incidents {
+        let mut incidents = Incidents::new(crashed.history().cloned().collect(), reviews);
+        incidents.end_history();
+        incidents
+    }
+
+    #[test]
+    fn a_crash_does_not_split_a_fault_that_is_newer_than_the_saved_state() {
+        let mut before = Incidents::default();
+        let leak = add(&mut before, "id=1", 100..104);
+        let other = add(&mut before, "id=2", 100..104);
+
+        let mut after = after_crash(&before, Vec::new());
+        assert_eq!(add(&mut after, "id=1", 500..600).id, leak.id);
+
+        // The other machine is calm after the restart, so its next fault is a new one.
+        let settled =
+            [90, 500, 505, 510].map(|now| after.take_left_over(|_, _| now * SECOND).len());
+        assert_eq!(settled, [0, 0, 0, 2]);
+        assert_ne!(add(&mut after, "id=2", 520..600).id, other.id);
+    }
+
+    #[test]
+    fn a_fault_that_goes_on_after_a_restart_keeps_its_incident_and_its_review() {
+        let mut before = Incidents::default();
+        let leak = add(&mut before, "id=1", 100..200);
+        let other = add(&mut before, "id=2", 150..200);
+        let review = Review::new(&leak, Verdict::Acknowledged, "seal ordered");
+
+        let mut after = restarted(&mut before, vec![review]);
+        let resumed = add(&mut after, "id=1", 201..300);
+        assert_eq!(
+            (&resumed.id, resumed.start_ns, resumed.end_ns),
+            (&leak.id, 100 * SECOND, 300 * SECOND)
+        );
+        assert_eq!((resumed.verdict, &*resumed.note), (Verdict::Acknowledged, "seal ordered"));
+
+        assert_ne!(add(&mut after, "id=2", 250..300).id, other.id);
+    }
 }

@@ -1,5 +1,16 @@
 //! Notices when a model of windows no longer fits a series: most of its windows have been above the
-//! threshold for a long time. The machine has then probably changed, and is not at fault.
+//! threshold for a long time. The machine has then probably changed, and is not at fault. Nor does
+//! it fit rows at another rate, since its windows count rows.
+
+use tidewire_models::Header;
+use tidewire_novelty::Cadence;
+use tidewire_stream::SeriesKey;
+
+use crate::short_number;
+
+/// Rows are at another rate if it differs by this factor, for so many rows in succession.
+const OTHER_RATE_FACTOR: f64 = 1.5;
+const OTHER_RATE_ROWS: u32 = 30;
 
 /// Drift is judged over at least this many windows and this time, since a real fault is repaired
 /// sooner.
@@ -48,6 +59,36 @@ impl ModelDrift {
             Some(FitChange::Regained)
         } else {
             None
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct RateCheck {
+    cadence: Cadence,
+    rows_at_other_rate: u32,
+}
+
+impl RateCheck {
+    /// Takes the time of a row, and warns once if the series has another rate than the model.
+    pub fn push(&mut self, series: &SeriesKey, time: i64, model: &Header) {
+        let Some(period) = model.window.period else { return };
+        if self.rows_at_other_rate == OTHER_RATE_ROWS {
+            return;
+        }
+        self.cadence.push(time);
+        let trained = 1e9 / period as f64;
+        let rate = self.cadence.steady_rate().unwrap_or(trained);
+        let differs = (rate / trained).max(trained / rate) >= OTHER_RATE_FACTOR;
+        self.rows_at_other_rate = if differs { self.rows_at_other_rate + 1 } else { 0 };
+        if self.rows_at_other_rate == OTHER_RATE_ROWS {
+            tracing::warn!(
+                %series,
+                model = model.id,
+                "a model of windows cannot judge {} rows a second, since it was trained on {}: its findings are unreliable until it is trained at this rate",
+                short_number(rate),
+                short_number(trained)
+            );
         }
     }
 }

@@ -3,25 +3,32 @@
 //! There are two kinds of model, each with its own *runner*. A model of windows, such as an
 //! autoencoder, scores stretches of rows. A model of relations scores row by row, beside the
 //! detector that needs no training. Most methods of [`Lane`] pass the call on to its runner.
+//!
+//! A model of relations may read *companions*, further topics of the same machine. Each has a lane
+//! of its own, whose rows the engine passes to the model's. The lanes of one model are its *parts*,
+//! and part 0 is that of its own topic.
 
+mod companion;
 mod drift;
 mod windowed;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
 use tidewire_idl::{Sample, TypeHandle};
 use tidewire_models::Model;
+use tidewire_models::relations::{Companion, Relations};
 use tidewire_stream::{Extractor, StreamError};
 use tidewire_types::event::Anomaly;
 
 use crate::arrivals::{Arrivals, Delivery, InputState};
 use crate::event::Detection;
 use crate::incident::Evidence;
-use crate::online::{Near, OnlineDetector, WatchScope};
+use crate::online::{CompanionRow, Near, OnlineDetector, WatchScope};
 use crate::{DetectError, DetectOptions, DetectStats, ModelRef};
+use companion::{CompanionReader, topic_beside};
 use windowed::WindowDetector;
 
 /// One model on one topic.
@@ -35,7 +42,7 @@ pub struct Lane {
     /// open events of the present one can be closed.
     successor: Option<ModelRunner>,
     /// The model's file, with its stamp and checksum when it was read.
-    file: PathBuf,
+    chosen: ModelRef,
     stamp: Option<FileStamp>,
     checksum: u32,
 }
@@ -43,6 +50,7 @@ pub struct Lane {
 enum ModelRunner {
     Windows(Box<WindowDetector>),
     Relations(Box<OnlineDetector>),
+    Companion(Box<CompanionReader>),
 }
 
 impl ModelRunner {
@@ -52,8 +60,9 @@ impl ModelRunner {
         model: &Arc<Model>,
         options: &DetectOptions,
     ) -> Result<Self, DetectError> {
-        let mut extractor = Extractor::new(ty, Some(&model.header().fields))?;
-        model.check_schema(extractor.type_name(), extractor.fields())?;
+        let (own_fields, joined_fields) = model.header().fields.split_at(own_field_count(model));
+        let mut extractor = Extractor::new(ty, Some(own_fields))?;
+        model.check_schema(extractor.type_name(), &[extractor.fields(), joined_fields].concat())?;
         if model.relations().is_none() {
             let detector = WindowDetector::new(topic, model, extractor, options)?;
             return Ok(Self::Windows(detector.into()));
@@ -65,6 +74,14 @@ impl ModelRunner {
         detector.set_model(model.clone());
         Ok(Self::Relations(detector.into()))
     }
+}
+
+fn own_field_count(model: &Model) -> usize {
+    model.relations().map_or(model.header().fields.len(), Relations::own_fields)
+}
+
+fn companions_of(model: &Model) -> &[Companion] {
+    model.relations().map_or(&[], Relations::companions)
 }
 
 /// Shows that a file has changed, without reading it.
@@ -108,8 +125,14 @@ fn check_type(model: &Model, ty: &TypeHandle) -> Result<(), DetectError> {
 pub type FindType<'a> = dyn Fn(&str, &str) -> Option<TypeHandle> + 'a;
 
 impl Lane {
+    /// The number of lanes that a model needs.
+    pub(crate) fn parts(chosen: &ModelRef) -> Result<usize, DetectError> {
+        Ok(1 + companions_of(&Model::load(&chosen.file)?).len())
+    }
+
     pub(crate) fn new(
         chosen: &ModelRef,
+        part: usize,
         options: &DetectOptions,
         find: &FindType<'_>,
     ) -> Result<Self, DetectError> {
@@ -118,21 +141,34 @@ impl Lane {
         let model = Arc::new(Model::load(&chosen.file)?);
 
         let header = model.header();
-        let topic = chosen.topic.as_deref().unwrap_or(&header.topic);
-        let ty = find(topic, &header.type_name).ok_or_else(|| DetectError::UnknownType {
-            topic: topic.into(),
-            type_name: header.type_name.clone(),
+        let own_topic = chosen.topic.as_deref().unwrap_or(&header.topic);
+        let companion = part.checked_sub(1).and_then(|index| companions_of(&model).get(index));
+        let (topic, type_name) = match companion {
+            Some(other) => (topic_beside(&header.topic, own_topic, &other.topic), &other.type_name),
+            None => (own_topic.to_owned(), &header.type_name),
+        };
+        let ty = find(&topic, type_name).ok_or_else(|| DetectError::UnknownType {
+            topic: topic.clone(),
+            type_name: type_name.clone(),
         })?;
-        check_type(&model, &ty)?;
 
+        let runner = match companion {
+            Some(other) => {
+                ModelRunner::Companion(CompanionReader::new(part - 1, other, &ty)?.into())
+            }
+            None => {
+                check_type(&model, &ty)?;
+                ModelRunner::new(&topic, &ty, &model, options)?
+            }
+        };
         Ok(Self {
-            topic: topic.into(),
-            runner: ModelRunner::new(topic, &ty, &model, options)?,
+            topic,
+            runner,
             successor: None,
             ty,
             options: options.clone(),
             model: model.clone(),
-            file: chosen.file.clone(),
+            chosen: chosen.clone(),
             stamp,
             checksum: checksum(&chosen.file),
         })
@@ -140,14 +176,14 @@ impl Lane {
 
     /// Reloads the model if its file has changed. If the new one does not fit, the old one stays.
     pub(crate) fn refresh(&mut self, stats: &DetectStats) {
-        let stamp = FileStamp::of(&self.file);
-        if stamp.is_none() || stamp == self.stamp {
+        let stamp = FileStamp::of(&self.chosen.file);
+        if self.is_companion() || stamp.is_none() || stamp == self.stamp {
             return;
         }
         // A file that fails is not tried again until it changes once more.
         self.stamp = stamp;
 
-        let file = self.file.clone();
+        let file = self.chosen.file.clone();
         match self.reload(stats) {
             Ok(()) => {
                 self.checksum = checksum(&file);
@@ -164,7 +200,7 @@ impl Lane {
     /// Swaps in the model that the file has now. The series and their open events are kept if the
     /// same runner suits it.
     fn reload(&mut self, stats: &DetectStats) -> Result<(), DetectError> {
-        let model = Arc::new(Model::load(&self.file)?);
+        let model = Arc::new(Model::load(&self.chosen.file)?);
         model.check_schema(&self.ty.name, &self.model.header().fields)?;
 
         self.successor = None;
@@ -180,6 +216,31 @@ impl Lane {
         Ok(())
     }
 
+    pub(crate) fn is_companion(&self) -> bool {
+        matches!(self.runner, ModelRunner::Companion(_))
+    }
+
+    /// The fields that it reads of its topic.
+    pub(crate) fn fields(&self) -> &[String] {
+        match &self.runner {
+            ModelRunner::Companion(reader) => reader.extractor.fields(),
+            _ => &self.model.header().fields[..own_field_count(&self.model)],
+        }
+    }
+
+    /// The detector of a model of relations.
+    pub(crate) fn online(&mut self) -> Option<&mut OnlineDetector> {
+        match &mut self.runner {
+            ModelRunner::Relations(detector) => Some(detector),
+            _ => None,
+        }
+    }
+
+    /// Whether both are lanes of one model.
+    pub(crate) fn is_part_with(&self, other: &Self) -> bool {
+        self.chosen == other.chosen
+    }
+
     /// Lets the runner of a swapped model take over, if there is one.
     pub(crate) fn hand_over(
         &mut self,
@@ -193,6 +254,7 @@ impl Lane {
         match std::mem::replace(&mut self.runner, successor) {
             ModelRunner::Windows(mut detector) => detector.forget_drifts(stats),
             ModelRunner::Relations(detector) => detector.release(scope, stats),
+            ModelRunner::Companion(_) => {}
         }
         Ok(())
     }
@@ -214,6 +276,7 @@ impl Lane {
         match &self.runner {
             ModelRunner::Windows(detector) => detector.near(anomaly),
             ModelRunner::Relations(detector) => detector.near(anomaly).cloned(),
+            ModelRunner::Companion(_) => None,
         }
     }
 
@@ -222,6 +285,8 @@ impl Lane {
         match &self.runner {
             ModelRunner::Windows(detector) => detector.newest(),
             ModelRunner::Relations(detector) => detector.newest(point),
+            // It reports nothing, so no incident has to wait for it.
+            ModelRunner::Companion(_) => i64::MAX,
         }
     }
 
@@ -230,6 +295,7 @@ impl Lane {
         match &self.runner {
             ModelRunner::Windows(detector) => detector.evidence(anomaly),
             ModelRunner::Relations(detector) => detector.evidence(anomaly),
+            ModelRunner::Companion(_) => None,
         }
     }
 
@@ -238,9 +304,11 @@ impl Lane {
         match &mut self.runner {
             ModelRunner::Windows(detector) => Box::new(detector.arrivals()),
             ModelRunner::Relations(detector) => Box::new(detector.arrivals()),
+            ModelRunner::Companion(_) => Box::new(std::iter::empty()),
         }
     }
 
+    /// Takes a sample. That of a companion is returned, for the lane of its model.
     pub(crate) fn push(
         &mut self,
         sample: &Sample,
@@ -248,11 +316,13 @@ impl Lane {
         scope: &mut WatchScope,
         stats: &DetectStats,
         out: &mut Vec<Detection>,
-    ) {
+    ) -> Option<CompanionRow> {
         match &mut self.runner {
             ModelRunner::Windows(detector) => detector.push(sample, delivery, scope, stats, out),
             ModelRunner::Relations(detector) => detector.push(sample, delivery, scope, stats, out),
+            ModelRunner::Companion(reader) => return reader.read(sample),
         }
+        None
     }
 
     /// Scores the windows that wait. Rows wait for a full batch, or for a tick.
@@ -264,7 +334,7 @@ impl Lane {
     ) -> Result<(), DetectError> {
         match &mut self.runner {
             ModelRunner::Windows(detector) => detector.score(clock, stats, out),
-            ModelRunner::Relations(_) => Ok(()),
+            ModelRunner::Relations(_) | ModelRunner::Companion(_) => Ok(()),
         }
     }
 
@@ -283,6 +353,7 @@ impl Lane {
                 detector.count_unfit(stats);
                 Ok(())
             }
+            ModelRunner::Companion(_) => Ok(()),
         }
     }
 
@@ -299,6 +370,7 @@ impl Lane {
                 detector.finish(now, out);
                 Ok(())
             }
+            ModelRunner::Companion(_) => Ok(()),
         }
     }
 
@@ -308,6 +380,7 @@ impl Lane {
         match &self.runner {
             ModelRunner::Windows(_) => model,
             ModelRunner::Relations(detector) => format!("{model} {}", detector.fingerprint()),
+            ModelRunner::Companion(_) => format!("{model} companion"),
         }
     }
 
@@ -316,6 +389,7 @@ impl Lane {
         match &mut self.runner {
             ModelRunner::Windows(detector) => detector.save(),
             ModelRunner::Relations(detector) => detector.save(out),
+            ModelRunner::Companion(_) => Ok(Vec::new()),
         }
     }
 
@@ -323,6 +397,7 @@ impl Lane {
         match &mut self.runner {
             ModelRunner::Windows(detector) => detector.restore(saved),
             ModelRunner::Relations(detector) => detector.restore(saved, scope),
+            ModelRunner::Companion(_) => Ok(()),
         }
     }
 }

@@ -17,13 +17,15 @@ use tidewire_models::{Model, Score, Scorer};
 use tidewire_stream::{Extractor, Row, SeriesKey, StreamStats, Window, Windows};
 use tidewire_types::event::Anomaly;
 
-use super::drift::{FitChange, ModelDrift};
+use super::drift::{FitChange, ModelDrift, RateCheck};
 use crate::arrivals::{Arrivals, Continuity, Delivery, InputState, MAX_CLOCK_SKEW_NS};
 use crate::event::{Detection, Events};
 use crate::incident::{Evidence, Excursions};
+use crate::machines::Machines;
 use crate::online::{Near, WatchScope};
 use crate::options::FALSE_ALARMS;
 use crate::past::RecentRows;
+use crate::series_id::SeriesId;
 use crate::{DetectError, DetectOptions, DetectStats, point};
 
 /// Series per topic whose recent rows are kept, to show beside an anomaly. Each takes about 0.2 MB.
@@ -35,8 +37,9 @@ pub(super) struct WindowDetector {
     windows: Windows,
     scorer: Scorer,
     events: Events,
+    machines: Machines,
     /// The series by collection point and group, which is the rest of a sample's key.
-    series: HashMap<(Arc<str>, String), KnownSeries>,
+    series: HashMap<SeriesId, KnownSeries>,
     /// The windows that wait to be scored, each with the time at which it was completed.
     pending: Vec<(i64, Window)>,
     /// A reused buffer for the output of `windows`.
@@ -56,6 +59,7 @@ pub(super) struct WindowDetector {
 struct KnownSeries {
     key: SeriesKey,
     arrivals: Arrivals,
+    rate: RateCheck,
 }
 
 /// A series in the detector's saved state. The order of the fields is the file format.
@@ -90,6 +94,7 @@ impl WindowDetector {
             windows,
             scorer: Scorer::new(model.clone()),
             events,
+            machines: Machines::default(),
             series: HashMap::new(),
             pending: Vec::new(),
             completed: Vec::new(),
@@ -170,7 +175,8 @@ impl WindowDetector {
         let now = delivery.now;
         self.newest = self.newest.max(time);
         if sample.info.state != InstanceState::Alive {
-            self.forget(|key| key.point == sample.info.point);
+            let point = self.machines.point_of_writer(&sample.info.point).to_owned();
+            self.forget(|key| *key.point == *point);
             return;
         }
 
@@ -179,19 +185,18 @@ impl WindowDetector {
             return;
         };
         let point = point::of_sample(&sample.info, row.point);
-        // Most samples can share the string of their writer.
-        let point: Arc<str> =
-            if *point == *sample.info.point { sample.info.point.clone() } else { point.into() };
         if !row.concerned || !scope.includes(&point, row.group) {
             return;
         }
 
-        let entry = self.series.entry((point, row.group.to_string()));
-        let KnownSeries { key, arrivals } =
-            entry.or_insert_with_key(|(point, group)| KnownSeries {
+        let entry = self.series.entry(self.machines.of_row(&sample.info, &row));
+        let KnownSeries { key, arrivals, rate } =
+            entry.or_insert_with_key(|SeriesId { point, group }| KnownSeries {
                 key: SeriesKey::new(&self.topic, point, group),
                 arrivals: Arrivals::default(),
+                rate: RateCheck::default(),
             });
+        rate.push(key, time, self.scorer.model().header());
         let awaited_since = arrivals.awaited_since();
         match arrivals.push(&sample.info, delivery) {
             Continuity::Duplicate => return,
@@ -246,7 +251,7 @@ impl WindowDetector {
             self.forget(|_| true);
             self.events.finish(now, out);
         }
-        for KnownSeries { key, arrivals } in self.series.values() {
+        for KnownSeries { key, arrivals, .. } in self.series.values() {
             if let Some(pause) = arrivals.silence(now, input)
                 && let Some(score) = stale_score(&self.scorer, key, pause.length)
             {
@@ -277,7 +282,7 @@ impl WindowDetector {
 
     /// Serialises what has been learned since training.
     pub fn save(&self) -> postcard::Result<Vec<u8>> {
-        let series = self.series.values().map(|KnownSeries { key, arrivals }| SavedSeries {
+        let series = self.series.values().map(|KnownSeries { key, arrivals, .. }| SavedSeries {
             point: &key.point,
             group: &key.group,
             arrivals: arrivals.clone(),
@@ -292,8 +297,10 @@ impl WindowDetector {
             let key = SeriesKey::new(&self.topic, point, group);
             arrivals.restore();
             self.scorer.restore(&key, calibration);
-            self.series
-                .insert((key.point.clone(), group.to_owned()), KnownSeries { key, arrivals });
+            self.series.insert(
+                SeriesId::new(point, group),
+                KnownSeries { key, arrivals, rate: RateCheck::default() },
+            );
         }
         Ok(())
     }
@@ -363,7 +370,7 @@ impl WindowDetector {
 
     /// Drops the windows of series whose source has left cleanly.
     fn forget(&mut self, has_left: impl Fn(&SeriesKey) -> bool) {
-        for KnownSeries { key, arrivals } in self.series.values_mut() {
+        for KnownSeries { key, arrivals, .. } in self.series.values_mut() {
             if has_left(key) && arrivals.awaited_since().is_some() {
                 arrivals.leave();
                 self.windows.remove(key);

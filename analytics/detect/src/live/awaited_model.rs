@@ -22,12 +22,16 @@ const CSV_TYPE: &str = "csv::Row";
 /// A model that starts when a writer of its topic announces the type.
 pub(super) struct AwaitedModel<'a> {
     model: &'a ModelRef,
+    /// Which of the model's lanes it is.
+    part: usize,
     discovery: Discovery<'a>,
 }
 
 /// A model whose type is not known yet. It owns the topic's name, which [`AwaitedModel`] borrows.
 pub(super) struct UntypedModel<'a> {
     model: &'a ModelRef,
+    /// Which of the model's lanes it is.
+    part: usize,
     topic: String,
 }
 
@@ -39,14 +43,20 @@ pub(super) fn load<'a>(
     let mut lanes = Vec::new();
     let mut awaited = Vec::new();
     for model in &options.models {
-        match Lane::new(model, options, &|_, type_name| types.get(type_name)) {
-            Err(DetectError::UnknownType { topic, type_name })
-                if is_ros(&topic, &type_name) || type_name == CSV_TYPE =>
-            {
-                tracing::info!(topic, type_name, "waiting for a writer that announces the type");
-                awaited.push(UntypedModel { model, topic });
+        for part in 0..Lane::parts(model)? {
+            match Lane::new(model, part, options, &|_, type_name| types.get(type_name)) {
+                Err(DetectError::UnknownType { topic, type_name })
+                    if is_ros(&topic, &type_name) || type_name == CSV_TYPE =>
+                {
+                    tracing::info!(
+                        topic,
+                        type_name,
+                        "waiting for a writer that announces the type"
+                    );
+                    awaited.push(UntypedModel { model, part, topic });
+                }
+                lane => lanes.push(lane?),
             }
-            lane => lanes.push(lane?),
         }
     }
     Ok((lanes, awaited))
@@ -54,12 +64,20 @@ pub(super) fn load<'a>(
 
 impl<'a> AwaitedModel<'a> {
     pub fn new(
-        UntypedModel { model, topic }: &'a UntypedModel<'a>,
+        UntypedModel { model, part, topic }: &'a UntypedModel<'a>,
         depth: u32,
         types: &'a TypeRegistry,
         profile: Option<&'a Profile>,
     ) -> Self {
-        Self { model, discovery: Discovery::new(slice::from_ref(topic), depth, types, profile) }
+        Self {
+            model,
+            part: *part,
+            discovery: Discovery::new(slice::from_ref(topic), depth, types, profile),
+        }
+    }
+
+    pub fn is_companion(&self) -> bool {
+        self.part > 0
     }
 
     /// Returns the model's lane and reader, once. Writers that announce no type are an error.
@@ -68,9 +86,10 @@ impl<'a> AwaitedModel<'a> {
         participant: &Participant,
         options: &DetectOptions,
     ) -> Result<Option<(Lane, RawReader)>, DetectError> {
-        let model = self.model;
-        let open =
-            |_: &str, ty: TypeHandle| Lane::new(model, options, &move |_, _| Some(ty.clone()));
+        let (model, part) = (self.model, self.part);
+        let open = |_: &str, ty: TypeHandle| {
+            Lane::new(model, part, options, &move |_, _| Some(ty.clone()))
+        };
         Ok(self.discovery.poll(participant, open)?.pop())
     }
 }

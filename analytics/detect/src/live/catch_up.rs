@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use tidewire_idl::{Guid, Sample, SampleInfo, TypeRegistry, TypeSupport};
+use tidewire_idl::{Guid, Sample, SampleInfo, TypeHandle, TypeRegistry, TypeSupport};
 use tidewire_replay::{Selection, Source};
 use tidewire_types::line::Row;
 
@@ -73,7 +73,7 @@ pub(super) struct GapFiller<'a> {
     dir: PathBuf,
     types: &'a TypeRegistry,
     topic: String,
-    type_name: String,
+    ty: TypeHandle,
     /// The recording is open only while it is needed.
     recording: Option<Recording<'a>>,
     catch_up: Option<CatchUp>,
@@ -83,12 +83,12 @@ pub(super) struct GapFiller<'a> {
 }
 
 impl<'a> GapFiller<'a> {
-    pub fn new(dir: PathBuf, types: &'a TypeRegistry, topic: &str, type_name: &str) -> Self {
+    pub fn new(dir: PathBuf, types: &'a TypeRegistry, topic: &str, ty: &TypeHandle) -> Self {
         Self {
             dir,
             types,
             topic: topic.to_owned(),
-            type_name: type_name.to_owned(),
+            ty: ty.clone(),
             recording: None,
             catch_up: None,
             last_used: i64::MIN,
@@ -98,7 +98,7 @@ impl<'a> GapFiller<'a> {
 
     /// Whether the topic carries lines of line protocol, which are recorded as a table.
     pub fn has_lines(&self) -> bool {
-        self.type_name == Row::TYPE_NAME
+        self.ty.name == Row::TYPE_NAME
     }
 
     pub fn is_reading(&self) -> bool {
@@ -139,7 +139,9 @@ impl<'a> GapFiller<'a> {
 
     fn find_source(&mut self) -> Result<Source, DetectError> {
         let recording = Recording::get_or_open(&mut self.recording, &self.dir, self.types)?;
-        recording.find(&self.topic, Some(&self.type_name)).cloned()
+        let source = recording.find(&self.topic, Some(&self.ty.name))?.clone();
+        recording.read_as(&source.name(), self.ty.clone());
+        Ok(source)
     }
 
     /// Reads up to `max` samples, and returns their number. When the gaps are filled or given up,

@@ -1,15 +1,15 @@
 //! Publishes anomalies as `diagnostic_msgs/msg/DiagnosticArray`, which every ROS 2 node can read.
 //!
 //! Each collection point and topic has one *status*. It is WARN or ERROR while any of its anomalies
-//! is open, and is published when one opens and when the last one closes.
+//! is open. It is published when one opens, every second while one lasts, and when the last one closes.
 //!
 //! A *site* is a robot or plant whose topics a bridge brings here. The anomalies of another site go
 //! to that site's namespace, so that the bridge can send them to that site alone. A message that a
 //! writer refuses is not retried.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tidewire_bus::origin::in_namespace;
@@ -22,13 +22,17 @@ use tidewire_types::ros::type_hash;
 
 use crate::discovery::DIAGNOSTICS_TYPE;
 use crate::event::{Detection, Phase};
+use crate::incident::Incident;
 
 /// The topic for the collection points of the detector's own site.
 pub(super) const TOPIC: &str = "rt/diagnostics";
 
-/// An anomaly that begins with this multiple of its threshold is an error rather than a warning.
+/// An anomaly that reaches this multiple of its threshold is an error rather than a warning.
 /// False alarms seldom score as high.
 const ERROR_RATIO: f64 = 2.0;
+
+/// REP 107 asks for a status every second, and an aggregator calls one STALE after five without.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Messages that a writer can send again to a reader that has missed them.
 const HISTORY_DEPTH: u32 = 256;
@@ -51,11 +55,18 @@ enum DiagnosticLevel {
 }
 
 /// The open anomalies of one collection point and topic, which share one status.
-#[derive(Clone)]
 struct PointStatus {
     site: String,
-    anomalies: usize,
+    /// They are in the order in which they opened, and the last one describes the status.
+    anomalies: Vec<OpenAnomaly>,
     level: DiagnosticLevel,
+    /// When it is published again. It is due at once after an anomaly has opened.
+    due: Instant,
+}
+
+struct OpenAnomaly {
+    anomaly: Anomaly,
+    incident: String,
 }
 
 /// What a search for sites depends on. While it stays the same, another search finds nothing new.
@@ -76,6 +87,7 @@ pub(super) struct Diagnostics {
     open: HashMap<(String, String), PointStatus>,
     last_search: Option<SiteSearch>,
     is_stopping: bool,
+    is_failing: bool,
 }
 
 impl Diagnostics {
@@ -91,6 +103,7 @@ impl Diagnostics {
             open: HashMap::new(),
             last_search: None,
             is_stopping: false,
+            is_failing: false,
         };
         diagnostics.add_site(LOCAL_SITE);
         Some(diagnostics)
@@ -168,41 +181,108 @@ impl Diagnostics {
     /// Publishes the status of the anomaly's collection point and topic. `writer` wrote its
     /// samples.
     pub fn publish(&mut self, detection: &Detection, incident: &str, writer: Option<Guid>) {
-        let anomaly = &detection.anomaly;
-        let changed = match detection.phase {
-            Phase::Opened => Some(self.count_opened(anomaly, writer)),
-            Phase::Closed => self.count_closed(anomaly),
-        };
-        let Some(PointStatus { site, level, .. }) = changed else { return };
-
-        if let Err(error) = self.write(&site, status_json(anomaly, level, incident)) {
-            tracing::warn!(point = anomaly.point, %error, "diagnostic not published");
+        match detection.phase {
+            Phase::Opened => self.open(&detection.anomaly, incident, writer),
+            Phase::Closed => self.close(&detection.anomaly, incident),
         }
     }
 
-    /// Adds an anomaly to its status, and returns that. An ERROR stays until the last one closes.
-    fn count_opened(&mut self, anomaly: &Anomaly, writer: Option<Guid>) -> PointStatus {
+    /// Raises the scores and levels of the statuses of an incident that has grown.
+    pub fn follow(&mut self, incident: &Incident) {
+        for status in self.open.values_mut() {
+            for open in status.anomalies.iter_mut().filter(|open| open.incident == incident.id) {
+                let anomaly = &mut open.anomaly;
+                let fields = incident.fields.iter().filter(|field| field.topic == anomaly.topic);
+                let ratio = fields.map(|field| field.score).fold(0.0, f64::max);
+                anomaly.score = anomaly.score.max(ratio * anomaly.threshold);
+                if ratio >= ERROR_RATIO && status.level == DiagnosticLevel::Warn {
+                    status.level = DiagnosticLevel::Error;
+                    status.due = Instant::now();
+                }
+            }
+        }
+    }
+
+    /// Publishes OK for the topics of an incident from before a restart, unless they are anomalous.
+    /// Their last status may be an ERROR or STALE.
+    pub fn end_left_over(&mut self, incident: &Incident) {
+        let site = self.site_of(&incident.point, None);
+        for topic in BTreeSet::from_iter(incident.fields.iter().map(|field| &field.topic)) {
+            let fields = incident.fields.iter().filter(|field| field.topic == *topic);
+            let anomaly = Anomaly {
+                point: incident.point.clone(),
+                topic: topic.clone(),
+                start_ns: incident.start_ns,
+                end_ns: incident.end_ns,
+                score: incident.score,
+                threshold: 1.0,
+                fields: fields.map(|field| field.name.clone()).collect(),
+                model: String::new(),
+            };
+            if !self.open.contains_key(&status_key(&anomaly)) {
+                self.write_or_warn(&site, status_json(&anomaly, DiagnosticLevel::Ok, &incident.id));
+            }
+        }
+    }
+
+    /// Repeats the statuses of open anomalies, as far as that is due.
+    pub fn publish_due(&mut self) {
+        let now = Instant::now();
+        let mut due = Vec::new();
+        for status in self.open.values_mut().filter(|status| status.due <= now) {
+            status.due = now + REPEAT_INTERVAL;
+            let Some(OpenAnomaly { anomaly, incident }) = status.anomalies.last() else { continue };
+            due.push((status.site.clone(), status_json(anomaly, status.level, incident)));
+        }
+        for (site, status) in due {
+            self.write_or_warn(&site, status);
+        }
+    }
+
+    /// Adds an anomaly to its status. An ERROR stays until the last one closes.
+    fn open(&mut self, anomaly: &Anomaly, incident: &str, writer: Option<Guid>) {
         let site = self.site_of(&anomaly.point, writer);
-        let first = PointStatus { site, anomalies: 0, level: DiagnosticLevel::Warn };
+        let due = Instant::now();
+        let first = PointStatus { site, anomalies: Vec::new(), level: DiagnosticLevel::Warn, due };
         let status = self.open.entry(status_key(anomaly)).or_insert(first);
-        status.anomalies += 1;
+        status.anomalies.push(OpenAnomaly { anomaly: anomaly.clone(), incident: incident.into() });
+        status.due = due;
         if anomaly.score >= ERROR_RATIO * anomaly.threshold {
             status.level = DiagnosticLevel::Error;
         }
-        status.clone()
+        self.publish_due();
     }
 
-    /// Takes an anomaly out of its status. If it was the last, returns the status with its final
-    /// level.
-    fn count_closed(&mut self, anomaly: &Anomaly) -> Option<PointStatus> {
-        let Entry::Occupied(mut status) = self.open.entry(status_key(anomaly)) else { return None };
-        status.get_mut().anomalies -= 1;
-        // Another model, or another instance, is still anomalous.
-        if status.get().anomalies > 0 {
-            return None;
+    /// Takes an anomaly out of its status. If it was the last, publishes the final level.
+    fn close(&mut self, anomaly: &Anomaly, incident: &str) {
+        let Entry::Occupied(mut status) = self.open.entry(status_key(anomaly)) else { return };
+        let open = &mut status.get_mut().anomalies;
+        // An anomaly may have been dated back since it opened, so the nearest start counts.
+        let distance = |OpenAnomaly { anomaly: opened, .. }: &OpenAnomaly| {
+            (opened.model != anomaly.model, opened.start_ns.abs_diff(anomaly.start_ns))
+        };
+        if let Some(index) = (0..open.len()).min_by_key(|index| distance(&open[*index])) {
+            open.remove(index);
         }
+        // Another model, or another instance, is still anomalous.
+        if !open.is_empty() {
+            return;
+        }
+
+        let site = status.remove().site;
         let level = if self.is_stopping { DiagnosticLevel::Stale } else { DiagnosticLevel::Ok };
-        Some(PointStatus { level, ..status.remove() })
+        self.write_or_warn(&site, status_json(anomaly, level, incident));
+    }
+
+    /// A series of failures is reported once, since statuses are repeated.
+    fn write_or_warn(&mut self, site: &str, status: Value) {
+        let outcome = self.write(site, status);
+        if let Err(error) = &outcome
+            && !self.is_failing
+        {
+            tracing::warn!(site, %error, "diagnostic not published");
+        }
+        self.is_failing = outcome.is_err();
     }
 
     fn write(&mut self, site: &str, status: Value) -> Result<(), Box<dyn std::error::Error>> {

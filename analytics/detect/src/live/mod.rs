@@ -16,6 +16,7 @@ mod learned_file;
 mod node_names;
 mod options;
 mod outputs;
+mod replays;
 mod subscription;
 mod table_tail;
 mod wrong_types;
@@ -27,7 +28,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_bus::latency::{Stage, Stopwatch};
 use tidewire_bus::{Participant, RawReader, RawTopic, now_ns};
-use tidewire_idl::{KeyReader, TypeRegistry, TypeSupport};
+use tidewire_idl::{KeyReader, TypeHandle, TypeRegistry, TypeSupport};
 use tidewire_qos::names::{is_called, ros_topic};
 use tidewire_qos::{Profile, Qos};
 use tidewire_types::line::Row;
@@ -262,17 +263,17 @@ impl DetectorNode<'_> {
             let topic = RawTopic::new(&name, ty.name.clone(), is_keyed);
             let qos = self.discovery.reader_qos(&name, Qos::sensor_data());
             let reader = self.participant.raw_reader_of(&topic, &ty, &qos)?;
-            self.subscribe(input, reader, &name, &ty.name);
+            self.subscribe(input, reader, &name, &ty);
         }
         self.count_inputs();
         Ok(())
     }
 
     /// Connects a new input of the engine, which continues from its saved state.
-    fn subscribe(&mut self, input: usize, reader: RawReader, topic: &str, type_name: &str) {
+    fn subscribe(&mut self, input: usize, reader: RawReader, topic: &str, ty: &TypeHandle) {
         let gap_filler =
-            self.recording.clone().map(|dir| GapFiller::new(dir, self.types, topic, type_name));
-        let mut subscription = Subscription::new(topic, reader, gap_filler);
+            self.recording.clone().map(|dir| GapFiller::new(dir, self.types, topic, ty));
+        let mut subscription = Subscription::new(self.participant, topic, ty, reader, gap_filler);
         if let Some(checkpoints) = &mut self.checkpoints
             && let Some(positions) = checkpoints.restore(&mut self.engine, input, topic)
         {
@@ -282,9 +283,13 @@ impl DetectorNode<'_> {
         self.count_inputs();
     }
 
-    /// An awaited model counts: the node is ready, though no robot has connected yet.
+    /// An awaited model counts: the node is ready, though no robot has connected yet. A model counts
+    /// once, however many topics it reads.
     fn count_inputs(&self) {
-        self.stats.inputs.store((self.inputs.len() + self.awaited.len()) as u64, Relaxed);
+        let lanes = self.engine.lanes().iter().take(self.inputs.len());
+        let companions = lanes.filter(|lane| lane.is_companion()).count();
+        let awaited = self.awaited.iter().filter(|model| !model.is_companion()).count();
+        self.stats.inputs.store((self.inputs.len() - companions + awaited) as u64, Relaxed);
     }
 
     /// Looks for new topics, tables, types and sites.
@@ -305,7 +310,7 @@ impl DetectorNode<'_> {
         let topic = detector.topic().to_owned();
         let ty = detector.ty().clone();
         self.engine.watch(detector);
-        self.subscribe(self.inputs.len(), reader, &topic, &ty.name);
+        self.subscribe(self.inputs.len(), reader, &topic, &ty);
     }
 
     fn start_awaited_models(&mut self) -> Result<(), DetectError> {
@@ -321,7 +326,7 @@ impl DetectorNode<'_> {
             let ty = lane.ty().clone();
             tracing::info!(topic, model = lane.model().header().id, "detecting");
             let input = self.engine.add_lane(lane);
-            self.subscribe(input, reader, &topic, &ty.name);
+            self.subscribe(input, reader, &topic, &ty);
         }
         Ok(())
     }
@@ -408,6 +413,9 @@ impl DetectorNode<'_> {
         self.engine.end_past_incidents(&mut self.incidents, &state);
         self.update_stats();
         self.apply_reviews_from_bus();
+        if let Some(diagnostics) = &mut self.diagnostics {
+            diagnostics.publish_due();
+        }
         Ok(())
     }
 
@@ -438,6 +446,8 @@ impl DetectorNode<'_> {
             node_names.refresh();
         }
         self.incidents.refresh(|anomaly| self.engine.evidence(anomaly));
+        self.engine.learn_accepted(&self.incidents);
+        self.end_left_over_statuses();
 
         if let Some(checkpoints) = &mut self.checkpoints {
             // `tidewire incident --state` writes reviews straight into the folder.
@@ -455,6 +465,17 @@ impl DetectorNode<'_> {
         self.wrong_types.check(self.participant, self.engine.lanes());
     }
 
+    /// Tells the robots of faults that have ended while the detector was not running.
+    fn end_left_over_statuses(&mut self) {
+        let state = |input: usize| self.inputs[input].state();
+        let newest = |topic: &str, point: &str| self.engine.event_time_of(topic, point, &state);
+        for incident in self.incidents.take_left_over(newest) {
+            if let Some(diagnostics) = &mut self.diagnostics {
+                diagnostics.end_left_over(&incident);
+            }
+        }
+    }
+
     fn publish(&mut self, on_notice: &mut impl FnMut(&Notice)) {
         self.engine.report(&mut self.detections, &mut self.incidents);
         for notice in self.incidents.take_notices() {
@@ -469,6 +490,9 @@ impl DetectorNode<'_> {
                 }
                 Notice::Incident(incident) => {
                     self.outputs.publish_incident(incident, self.stats);
+                    if let Some(diagnostics) = &mut self.diagnostics {
+                        diagnostics.follow(incident);
+                    }
                     if let Some(checkpoints) = &mut self.checkpoints {
                         checkpoints.incidents_changed();
                     }

@@ -9,15 +9,17 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
-use tidewire_bus::{RawReader, now_ns};
-use tidewire_idl::{Guid, KeyHash, Sample};
+use tidewire_bus::{Participant, RawReader, now_ns};
+use tidewire_idl::{Guid, KeyHash, Sample, TypeHandle};
 use tidewire_qos::names::ros_topic;
 
 use super::catch_up::{GapFiller, WriterGap};
 use super::cursor::{InputItem, MissedSamples, WriterCursor};
 use super::node_names::NodeNames;
+use super::replays::ReplayFilter;
 use super::table_tail::TableTail;
 use crate::arrivals::{Delivery, InputState, Loss, Route};
+use crate::versions::WriterVersions;
 
 /// If more time passes between two polls, the detector was held up, ns.
 pub(super) const MAX_PASS_NS: i64 = 250_000_000;
@@ -41,6 +43,8 @@ pub(super) type Positions = Vec<([u8; 16], WriterCursor)>;
 pub(super) struct Subscription<'a> {
     topic: String,
     reader: RawReader,
+    versions: WriterVersions,
+    replays: ReplayFilter,
     /// This is set if the detector has a recording.
     gap_filler: Option<GapFiller<'a>>,
     /// For a topic of lines with a recording, the series that have come over the bus.
@@ -70,10 +74,18 @@ fn memory_size(sample: &Sample) -> usize {
 }
 
 impl<'a> Subscription<'a> {
-    pub fn new(topic: &str, reader: RawReader, gap_filler: Option<GapFiller<'a>>) -> Self {
+    pub fn new(
+        participant: &Participant,
+        topic: &str,
+        ty: &TypeHandle,
+        reader: RawReader,
+        gap_filler: Option<GapFiller<'a>>,
+    ) -> Self {
         Self {
             topic: topic.to_owned(),
             reader,
+            versions: WriterVersions::new(participant, topic, ty),
+            replays: ReplayFilter::new(participant, topic),
             on_bus: gap_filler.as_ref().is_some_and(GapFiller::has_lines).then(HashSet::new),
             tail: None,
             gap_filler,
@@ -233,6 +245,9 @@ impl<'a> Subscription<'a> {
             {
                 break;
             }
+            if self.held.front().is_some_and(|next| !self.versions.is_settled(next)) {
+                break;
+            }
             if !self.deliver_next(delivery, deliver) {
                 break;
             }
@@ -283,9 +298,15 @@ impl<'a> Subscription<'a> {
             return false;
         }
 
-        let Some(sample) = self.held.pop_front() else { return false };
+        let Some(mut sample) = self.held.pop_front() else { return false };
         self.held_bytes -= memory_size(&sample);
         self.already_asked = self.already_asked.saturating_sub(1);
+        if self.replays.leaves_out(&sample.info.writer) {
+            self.advance_cursor(&sample);
+            return true;
+        }
+
+        self.versions.convert(&mut sample);
         if let Some(missing) = missing {
             self.missed.lost += missing;
             deliver(InputItem::Loss(Loss { next: &sample.info, now: delivery.now }));

@@ -8,16 +8,16 @@
 
 use std::collections::VecDeque;
 
-use tidewire_novelty::{Finding, Kind, Likeness};
+use tidewire_novelty::{Finding, Kind, Likeness, TICK_NS};
 use tidewire_types::event::Anomaly;
 
 use super::context::SeriesContext;
 use crate::event::{Detection, Phase, push_recent};
 use crate::incident::{Evidence, Excursions};
 
-/// The finding of a state is dated back by up to so many rows, so it may seem to begin before its
+/// The finding of a state is dated back by up to so many ticks, so it may seem to begin before its
 /// cause.
-const ONSET_ROWS: i64 = 12;
+const ONSET_TICKS: i64 = 12;
 
 /// A field's anomalous subsequence, and its nearest earlier neighbour.
 #[derive(Clone, Debug, PartialEq)]
@@ -45,6 +45,14 @@ pub(super) struct SeriesAnomalies {
 impl SeriesAnomalies {
     pub fn open(&self) -> Option<&Anomaly> {
         self.open.as_ref()
+    }
+
+    /// Whether this is the open anomaly, as it was when it opened.
+    pub fn is_open(&self, anomaly: &Anomaly) -> bool {
+        self.open.as_ref().is_some_and(|open| {
+            open.start_ns == anomaly.start_ns
+                && anomaly.fields.iter().all(|field| open.fields.contains(field))
+        })
     }
 
     /// Reports that the open anomaly has begun.
@@ -136,7 +144,8 @@ impl SeriesAnomalies {
         }
 
         // A state that begins with a stuck sensor is reported as that, even if it scores higher.
-        let onset_end = anomaly.start_ns.saturating_add(step.saturating_mul(ONSET_ROWS));
+        let onset_end =
+            anomaly.start_ns.saturating_add(step.max(TICK_NS).saturating_mul(ONSET_TICKS));
         self.is_caused_by_stuck |= finding.kind == Kind::Stuck && finding.start <= onset_end;
         if self.is_caused_by_stuck && anomaly.model == context.model_and_kind(Kind::State) {
             anomaly.model = context.model_and_kind(Kind::Stuck);

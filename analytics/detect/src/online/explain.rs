@@ -7,6 +7,7 @@
 
 use tidewire_models::relations::{Deviation, Relations};
 use tidewire_novelty::Tone;
+use tidewire_novelty::arm::{EffortReading, Symptom};
 
 use super::context::SeriesContext;
 use crate::incident::{Evidence, Insight};
@@ -38,6 +39,46 @@ pub(super) fn tones(context: &SeriesContext<'_>, tones: &[Option<Tone>], evidenc
                 format!("{name} has a new tone at {hertz:.0} Hz, with {power}")
             });
         }
+    }
+}
+
+/// Records what the motion of an arm predicts of each effort, and offers a sentence for those that
+/// are too far from it.
+pub(super) fn efforts(
+    context: &SeriesContext<'_>,
+    readings: &[EffortReading],
+    evidence: &mut Evidence,
+) {
+    for reading in readings {
+        let name = context.field_name(reading.field);
+        let Some(explanation) = evidence.explanation_mut(&name) else { continue };
+        explanation.add_expected(reading.time, reading.expected);
+        if reading.score >= 1.0 {
+            explanation
+                .offer(Insight::Relation, reading.score, || effort_sentence(context, reading));
+        }
+    }
+}
+
+fn effort_sentence(context: &SeriesContext<'_>, reading: &EffortReading) -> String {
+    let name = context.field_name(reading.field);
+    if reading.symptom == Symptom::Friction {
+        let amount = amount_of(context, reading.field, reading.drag.abs());
+        let change = if reading.drag < 0.0 { "less" } else { "more" };
+        return format!("{name} shows {amount} {change} friction than the joint had");
+    }
+    let difference = reading.actual - reading.expected;
+    let amount = amount_of(context, reading.field, difference.abs());
+    let side = if difference < 0.0 { "below" } else { "above" };
+    format!("{name} is {amount} {side} what the motion of the joints predicts")
+}
+
+/// A number with the unit of a field, if that has one.
+fn amount_of(context: &SeriesContext<'_>, field: usize, value: f64) -> String {
+    let number = short_number(value);
+    match context.extractor.and_then(|extractor| extractor.unit(&context.fields[field])) {
+        Some(unit) => format!("{number} {unit}"),
+        None => number,
     }
 }
 
@@ -84,12 +125,7 @@ fn sentence(
     }
 
     let difference = deviation.actual - deviation.expected;
-    let mut amount = short_number(deviation.scatter.unwrap_or(difference.abs()));
-    if let Some(unit) =
-        context.extractor.and_then(|extractor| extractor.unit(&context.fields[field]))
-    {
-        amount = format!("{amount} {unit}");
-    }
+    let amount = amount_of(context, field, deviation.scatter.unwrap_or(difference.abs()));
 
     let reference = if deviation.is_sudden {
         "what the row before predicts".to_owned()

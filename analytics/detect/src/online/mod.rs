@@ -10,6 +10,7 @@
 mod anomalies;
 mod context;
 mod explain;
+mod join;
 mod rows;
 mod scope;
 mod series;
@@ -22,6 +23,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use serde::{Deserialize, Serialize};
 use tidewire_idl::{InstanceState, Sample, SampleInfo, TypeHandle};
 use tidewire_models::Model;
+use tidewire_models::relations::Relations;
 use tidewire_stream::{Extractor, fields_hash};
 use tidewire_types::event::Anomaly;
 
@@ -30,11 +32,14 @@ use crate::arrivals::{Arrivals, Continuity, Delivery, InputState, MAX_CLOCK_SKEW
 use crate::event::Detection;
 use crate::fields::LeftOutNotice;
 use crate::incident::Evidence;
+use crate::machines::Machines;
 use crate::series_id::SeriesId;
 use crate::{DetectError, DetectOptions, DetectStats, point};
 pub use anomalies::Near;
 use context::SeriesContext;
 pub use explain::short_number;
+pub(crate) use join::CompanionRow;
+use join::{ArrivedRow, Join};
 pub use rows::{RowFinding, RowScan, scan_rows};
 use scope::MAX_FIELDS;
 pub(crate) use scope::WatchScope;
@@ -46,6 +51,8 @@ pub struct OnlineDetector {
     setup: TopicSetup,
     /// A hash of the type, and of the fields that were known before the first sample.
     fields_hash: String,
+    join: Join,
+    machines: Machines,
     series: BTreeMap<SeriesId, WatchedSeries>,
     /// The highest event time.
     newest: i64,
@@ -67,12 +74,17 @@ struct TopicSetup {
 }
 
 impl TopicSetup {
+    /// The fields of a row. Those of a model include the ones of its companions.
+    fn fields(&self) -> &[String] {
+        self.model.as_ref().map_or(self.extractor.fields(), |model| &model.header().fields)
+    }
+
     fn context<'a>(&'a self, id: &'a SeriesId) -> SeriesContext<'a> {
         SeriesContext {
             topic: &self.topic,
             point: &id.point,
             group: &id.group,
-            fields: self.extractor.fields(),
+            fields: self.fields(),
             extractor: Some(&self.extractor),
             model: self.model.as_deref(),
             false_alarms: self.false_alarms,
@@ -91,14 +103,19 @@ struct WatchedSeries {
 
 impl WatchedSeries {
     /// Makes the series watch so many fields. Returns false if the limit does not allow that.
-    fn try_widen(&mut self, fields: usize, scope: &mut WatchScope) -> bool {
+    fn try_widen(
+        &mut self,
+        context: &SeriesContext<'_>,
+        fields: usize,
+        scope: &mut WatchScope,
+    ) -> bool {
         let width = self.detector.width();
         if fields <= width {
             return true;
         }
         let fits = scope.try_reserve(fields - width);
         if fits {
-            self.detector.widen(fields);
+            self.detector.widen(context, fields);
         }
         fits
     }
@@ -218,6 +235,8 @@ impl OnlineDetector {
             ty,
             setup,
             fields_hash,
+            join: Join::default(),
+            machines: Machines::default(),
             series: BTreeMap::new(),
             newest: i64::MIN,
             is_full: false,
@@ -228,13 +247,14 @@ impl OnlineDetector {
 
     /// Runs a model of relations of the same fields from now on.
     pub(crate) fn set_model(&mut self, model: Arc<Model>) {
+        self.join.expect(model.relations().map_or(&[], Relations::companions));
         self.setup.model = Some(model);
         for (id, watched) in &mut self.series {
             watched.detector.follow_model(&self.setup.context(id));
         }
     }
 
-    /// Counts the series that have differed from the model for so long that this is accepted.
+    /// Counts the series that have long differed from the model, or are too slow for it.
     pub(crate) fn count_unfit(&mut self, stats: &DetectStats) {
         let unfit =
             self.series.values().filter(|watched| watched.detector.is_unfit()).count() as u64;
@@ -273,7 +293,9 @@ impl OnlineDetector {
         out: &mut Vec<Detection>,
     ) {
         if sample.info.state != InstanceState::Alive {
-            self.leave(&sample.info.point, out);
+            self.release_rows(i64::MAX, scope, stats, out);
+            let point = self.machines.point_of_writer(&sample.info.point).to_owned();
+            self.leave(&point, out);
             return;
         }
         let Ok(row) = self.setup.extractor.read(&sample.payload) else {
@@ -285,26 +307,55 @@ impl OnlineDetector {
             self.warn_left_out();
             return;
         }
-        let time = sample.info.source_time;
-        let id = SeriesId::new(&point, row.group);
+        let id = self.machines.of_row(&sample.info, &row);
         let values = row.values.to_vec();
         self.warn_left_out();
+        self.join.push(ArrivedRow { id, info: sample.info.clone(), delivery, values });
+        self.release_rows(delivery.now, scope, stats, out);
+    }
+
+    /// Takes a sample of one of the model's companions, which arrived at `now`.
+    pub(crate) fn push_companion(&mut self, row: &CompanionRow, now: i64) {
+        self.join.push_companion(row, now);
+    }
+
+    /// Passes on the rows that need not wait for companions at `now`.
+    pub(crate) fn release_rows(
+        &mut self,
+        now: i64,
+        scope: &mut WatchScope,
+        stats: &DetectStats,
+        out: &mut Vec<Detection>,
+    ) {
+        while let Some(row) = self.join.pop(now) {
+            self.push_row(row, scope, stats, out);
+        }
+    }
+
+    fn push_row(
+        &mut self,
+        ArrivedRow { id, info, delivery, values }: ArrivedRow,
+        scope: &mut WatchScope,
+        stats: &DetectStats,
+        out: &mut Vec<Detection>,
+    ) {
+        let time = info.source_time;
         if !self.series.contains_key(&id) && !self.add_series(&id, time, scope) {
             stats.unwatched.fetch_add(1, Relaxed);
             return;
         }
         let Some(watched) = self.series.get_mut(&id) else { return };
-        if !watched.try_widen(values.len(), scope) {
+        let context = self.setup.context(&id);
+        if !watched.try_widen(&context, values.len(), scope) {
             // The fields that the series had before are still scored.
             stats.unwatched.fetch_add(1, Relaxed);
         }
 
-        let context = self.setup.context(&id);
         if !watched.follow_clock(&context, time, delivery.now, out) {
             stats.late.fetch_add(1, Relaxed);
             return;
         }
-        match watched.follow_arrival(&context, &sample.info, delivery, out) {
+        match watched.follow_arrival(&context, &info, delivery, out) {
             Continuity::Duplicate => return,
             Continuity::StartsOver => self.newest = time,
             Continuity::Follows | Continuity::AfterLoss => {}
@@ -346,7 +397,7 @@ impl OnlineDetector {
     /// Adds a series whose first row has the time `first`. Returns whether the limit of fields
     /// allows it.
     fn add_series(&mut self, id: &SeriesId, first: i64, scope: &mut WatchScope) -> bool {
-        let fields = self.setup.extractor.fields().len();
+        let fields = self.setup.fields().len();
         while !scope.try_reserve(fields) {
             if self.is_full {
                 return false;
@@ -412,6 +463,12 @@ impl OnlineDetector {
     pub(crate) fn evidence(&self, anomaly: &Anomaly) -> Option<&Evidence> {
         self.detectors_at(&anomaly.point)
             .find_map(|detector| detector.anomalies().evidence(anomaly))
+    }
+
+    /// Lets the series of an open anomaly learn what goes on after the time `seen`.
+    pub(crate) fn accept(&mut self, anomaly: &Anomaly, seen: i64) {
+        let at_point = self.series.iter_mut().filter(|(id, _)| *id.point == anomaly.point);
+        at_point.for_each(|(_, watched)| watched.detector.accept(anomaly, seen));
     }
 
     /// The arrivals of each series, with its collection point.

@@ -72,6 +72,13 @@ pub fn scan_rows<'a>(
             collector.add(&mut detections, detector.anomalies());
             collector.advance(time);
         }
+        if detector.anomalies().open().is_some() {
+            for (anomaly, seen) in collector.tracker.accepted() {
+                if anomaly.point == points[point] {
+                    detector.accept(anomaly, seen);
+                }
+            }
+        }
     }
     for (point, detector) in detectors.iter_mut().enumerate() {
         detector.finish(&context(point), detector.last_time(), &mut detections);

@@ -13,7 +13,7 @@ use super::matrix::Matrix;
 use super::noise::NoiseProfile;
 use super::outages::HealthyExamples;
 use super::predictor::Predictor;
-use super::rare_loads::UsualLoad;
+use super::rare_loads::{KnownLoads, UsualLoad};
 use super::ridge::OwnPast;
 use super::signals::FleetSignals;
 use super::{Fleet, Relations, SUDDEN, track_index};
@@ -35,6 +35,8 @@ pub struct Candidate {
     pub limits: Vec<Limits>,
     /// The noise profile of each track.
     pub noise: Vec<NoiseProfile>,
+    /// The known loads of each track.
+    pub loads: Vec<KnownLoads>,
     /// There is one for each series.
     pub machines: Vec<MachineFit>,
     pub history: HealthyExamples,
@@ -139,6 +141,7 @@ impl Candidate {
             predictors,
             limits: Vec::new(),
             noise: Vec::new(),
+            loads: Vec::new(),
             machines,
             history,
         }
@@ -220,6 +223,12 @@ impl Candidate {
             by_machine.iter().flat_map(MachineResiduals::predictions).collect();
         self.noise.push(NoiseProfile::fit(&predictions, &pooled));
 
+        let known = KnownLoads::of(&predictions);
+        self.loads.push(known);
+        for residuals in &mut by_machine {
+            residuals.load.known = Some(known);
+        }
+
         let unit = unit_of(&pooled);
         by_machine.iter().flat_map(|residuals| residuals.at_usual_load(unit)).collect()
     }
@@ -235,16 +244,20 @@ impl Candidate {
 
     /// The geometric mean of the errors of the more exact predictor, each in the unit of its field.
     pub fn error(&self) -> f64 {
-        let fields = self.spreads.len();
+        self.error_of(SUDDEN, &Vec::from_iter(0..self.spreads.len()))
+    }
+
+    /// The same for one predictor and some fields.
+    pub fn error_of(&self, predictor: usize, fields: &[usize]) -> f64 {
         let mut sum = 0.0;
         for (series, machine) in self.machines.iter().enumerate() {
-            for (field, signal) in self.signals.of_series(series).iter().enumerate() {
-                let track = track_index(SUDDEN, field, fields);
+            for field in fields {
+                let track = track_index(predictor, *field, self.spreads.len());
                 let unit = self.limits[track].unit() * machine.calibrations[track].stretch;
-                sum += (f64::from(unit) * signal.scale).ln();
+                sum += (f64::from(unit) * self.signals.of_series(series)[*field].scale).ln();
             }
         }
-        (sum / (fields * self.machines.len()) as f64).exp()
+        (sum / (fields.len() * self.machines.len()) as f64).exp()
     }
 }
 

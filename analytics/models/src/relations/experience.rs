@@ -8,20 +8,19 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
-use tidewire_novelty::{KnownBands, Watch};
+use tidewire_novelty::{KnownBands, TICK_NS, Watch};
 
 use super::TimedRow;
 use super::calibration::Calibration;
 use super::candidate::MachineFit;
+use super::fit::last_rows;
+use super::rate::{Intervals, thinned};
 use super::signals::{Signal, are_valid_for};
 
 /// The detector without training remembers no more rows than this.
 const MAX_KEPT_ROWS: usize = 4000;
 /// Fewer rows would spare it no warm-up.
 const MIN_KEPT_ROWS: usize = 100;
-/// At 100 rows a second, the warm-up is over before rows from a file would be of use. The margin
-/// allows for jitter.
-const MIN_KEPT_INTERVAL_NS: i64 = 12_000_000;
 /// The kept rows stay fresh for the duration of the training rows divided by this. Later, the
 /// machine's levels may have moved.
 const FRESH_PARTS: i64 = 20;
@@ -52,16 +51,17 @@ pub struct Experience {
 }
 
 impl Experience {
-    /// Sums up a series, and keeps at most `max_rows` of its last rows.
+    /// Sums up a series, and keeps at most `max_rows` of its last ticks.
     pub fn new(rows: &[TimedRow], machine: MachineFit, max_rows: usize) -> Self {
         let duration_ns = match rows {
             [(first, _), .., (last, _)] => last.saturating_sub(*first),
             _ => 0,
         };
-        let count = rows.len().min(max_rows).min(MAX_KEPT_ROWS);
-        let is_worth_keeping =
-            count >= MIN_KEPT_ROWS && duration_ns / (rows.len() as i64 - 1) >= MIN_KEPT_INTERVAL_NS;
-        let kept = if is_worth_keeping { &rows[rows.len() - count..] } else { &[] };
+        let ticks = thinned(rows, TICK_NS);
+        let count = ticks.len().min(max_rows).min(MAX_KEPT_ROWS);
+        let has_values = ticks.iter().flat_map(|(_, row)| row).any(|value| value.is_finite());
+        let is_worth_keeping = count >= MIN_KEPT_ROWS && has_values;
+        let kept = if is_worth_keeping { last_rows(&ticks, count) } else { &[] };
 
         Self {
             offsets: machine.offsets,
@@ -97,10 +97,27 @@ impl Experience {
         self.rows.dedup_by(|(_, next), (_, previous)| previous.is_empty() && next.is_empty());
     }
 
+    /// The kept rows before the time `first`, if they are fresh and have the rate of training.
+    pub fn fresh_rows(&self, first: i64, trained: Intervals) -> Vec<TimedRow> {
+        let earlier = self.rows_before(first);
+        let is_fresh = earlier
+            .last()
+            .is_some_and(|(last, _)| first.saturating_sub(*last) <= self.fresh_for_ns);
+        // The kept rows are ticks, of which there are ten a second at most.
+        let has_rate = trained.longest >= 0.9 * TICK_NS as f64;
+        let healthy =
+            earlier.iter().filter(|(_, values)| is_fresh && has_rate && !values.is_empty());
+        healthy.map(from_stored).collect()
+    }
+
+    fn rows_before(&self, time: i64) -> &[StoredRow] {
+        &self.rows[..self.rows.partition_point(|(earlier, _)| *earlier < time)]
+    }
+
     /// Teaches a new watch the kept rows before the time `first`. If they are long before it, their
     /// levels are not taught.
     pub fn teach(&self, watch: &mut Watch, first: i64) {
-        let earlier = &self.rows[..self.rows.partition_point(|(time, _)| *time < first)];
+        let earlier = self.rows_before(first);
         let Some((last, _)) = earlier.last() else { return };
         let rows: Vec<TimedRow> = earlier.iter().map(from_stored).collect();
         let is_fresh = first.saturating_sub(*last) <= self.fresh_for_ns;

@@ -34,6 +34,9 @@ const SHORT_TRAINING_MARGIN: f64 = 10.0;
 /// Beside a base model, the limits of a new machine are at most this many times the size of its
 /// residuals.
 const MAX_ADAPTED_UNITS: f32 = 5.0;
+/// The limits of a base model count as those of residuals that are at most this many times as large
+/// as the new machine's.
+const MAX_BASE_UNITS: f32 = 2.0;
 /// Residuals below this share of a field's deviation are no fault, however exact a relation was.
 const MIN_UNIT: f64 = 0.01;
 /// A flag is right or wrong. A prediction that misses it by this share of its step still says the
@@ -185,8 +188,10 @@ impl Limits {
         // The wide margin for a short history is not needed, since the base model has seen the
         // other conditions.
         let highest = MAX_ADAPTED_UNITS * self.unit;
+        // A machine that is much more exact than those of the base keeps its own size of limits.
+        let base_share = (MAX_BASE_UNITS * self.unit / base.unit).min(1.0);
         for (limit, base_limit) in self.iter_mut().zip(base.iter_mut()) {
-            *limit = limit.min(highest).max(*base_limit);
+            *limit = limit.min(highest).max(base_share * *base_limit);
         }
     }
 

@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | fleet | the training rows, with one *series* for each machine | `fit` |
 //! | signal | what is predicted of a field, such as a counter's rate, standardised | `signals` |
+//! | lag | how a field follows the past of others, which its signal leaves out | `lags` |
 //! | example | the signals of a row and of the row before it | `reader` |
 //! | predictor | a ridge regression, and a network that learns what that leaves | `predictor` |
 //! | residual | a signal minus its prediction | `residuals` |
@@ -38,6 +39,7 @@ mod examples;
 mod experience;
 mod fit;
 mod habits;
+mod lags;
 mod limits;
 mod matrix;
 mod network;
@@ -45,12 +47,14 @@ mod noise;
 mod outages;
 mod predictor;
 mod rare_loads;
+mod rate;
 mod reader;
 mod residuals;
 mod ridge;
 mod signals;
 mod sizes;
 mod stops;
+mod subject;
 mod track;
 mod trial;
 mod twins;
@@ -58,6 +62,7 @@ mod twins;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tidewire_novelty::arm::ArmModel;
 use tidewire_novelty::{FieldOptions, Finding, Tolerance, Watch};
 
 use crate::{ModelError, Start};
@@ -68,8 +73,11 @@ use limits::Limits;
 use noise::NoiseProfile;
 pub use outages::Outages;
 use predictor::Predictor;
+use rare_loads::KnownLoads;
+use rate::Intervals;
 pub use residuals::{Deviation, Residuals};
-use signals::{Signal, Treatment, turns};
+use signals::{Signal, Treatment};
+pub use subject::{Companion, Pose, Subject};
 pub use trial::{FalseAlarms, Trial};
 
 /// The name of this kind of model.
@@ -116,6 +124,16 @@ pub struct Relations {
     /// The noise profile of each track. Older files have none.
     #[serde(default)]
     noise: Vec<NoiseProfile>,
+    /// The known loads of each track. Older files have none, nor the next three members.
+    #[serde(default)]
+    loads: Vec<KnownLoads>,
+    #[serde(default)]
+    intervals: Option<Intervals>,
+    #[serde(default)]
+    subject: Subject,
+    /// This is `None` for an arm too if its history was too short.
+    #[serde(default)]
+    arm: Option<ArmModel>,
     /// How far the detector without training must raise its thresholds to pass the healthy rows.
     tolerance: Tolerance,
     series: BTreeMap<String, Experience>,
@@ -131,11 +149,17 @@ impl Relations {
     pub fn start(&self, series: &str, first: i64, per_day: f64) -> (Watch, Residuals) {
         let mut watch =
             Watch::new(self.signals.len(), FieldOptions::default()).with_alarms(per_day);
-        watch.expect_directions(&turns(&self.signals));
+        self.subject.prepare(&mut watch, &self.signals);
+        if let Some(layout) = &self.subject.arm {
+            watch.expect_arm(layout, None);
+        }
         if let Some(experience) = self.series.get(series) {
             experience.teach(&mut watch, first);
         }
-        let residuals = self.take_over(series, &mut watch, per_day);
+        let mut residuals = self.take_over(series, &mut watch, per_day);
+        if let Some((experience, intervals)) = self.series.get(series).zip(self.intervals) {
+            residuals.prepare_lags(&experience.fresh_rows(first, intervals));
+        }
         (watch, residuals)
     }
 
@@ -143,7 +167,10 @@ impl Relations {
     pub fn take_over(&self, series: &str, watch: &mut Watch, per_day: f64) -> Residuals {
         let experience = self.series.get(series);
         watch.tolerate(self.tolerance);
-        watch.expect_directions(&turns(&self.signals));
+        self.subject.prepare(watch, &self.signals);
+        if let Some(layout) = &self.subject.arm {
+            watch.expect_arm(layout, self.arm.as_ref());
+        }
         let predicted = (0..self.signals.len()).map(|field| self.explained(field).is_some());
         watch.expect_predictions(&Vec::from_iter(predicted));
         watch.expect_curves(self.predictors[LASTING].has_curves());
@@ -185,6 +212,7 @@ impl Relations {
         let (mut watch, mut residuals) = self.start(series, *first, per_day);
         for batch in rows.chunks(BATCH_ROWS) {
             let deviations = residuals.push_all(self, batch)?;
+            watch.expect_model(residuals.is_judging());
             let score = |row: usize, field: usize| deviations[row][field].score;
             watch.push_all_beside(batch, &score, |_, ended, watch| on_row(ended, watch));
         }
@@ -200,20 +228,43 @@ impl Relations {
             Some(turn) if signal.alignment.is_some() => {
                 (DIRECTION_SPREAD * turn / signal.scale) as f32
             }
+            _ if signal.lag.is_some() => 1.0,
             _ => self.spreads[field],
         };
         let share = 1.0 - (self.limits[field].unit() / spread).powi(2);
-        let varies = signal.treatment != Treatment::Constant;
-        (varies && share >= MIN_EXPLAINED).then_some(share)
+        let is_judged = signal.treatment != Treatment::Constant
+            && self.subject.judges(field, self.signals.len());
+        (is_judged && share >= MIN_EXPLAINED).then_some(share)
     }
 
     /// The few fields that a field mostly follows, the strongest first. It is empty if they are
     /// many.
     pub fn leaders(&self, field: usize) -> Vec<usize> {
-        match self.signals[field].alignment {
-            Some(alignment) => vec![alignment.field],
-            None => self.predictors[LASTING].leaders(field),
+        match self.signals[field] {
+            Signal { alignment: Some(alignment), .. } => vec![alignment.field],
+            Signal { lag: Some(lag), .. } => lag.leaders(),
+            _ => self.predictors[LASTING].leaders(field),
         }
+    }
+
+    /// The other topics whose fields come last in a row.
+    pub fn companions(&self) -> &[Companion] {
+        &self.subject.companions
+    }
+
+    /// The number of fields that are those of the model's own topic.
+    pub fn own_fields(&self) -> usize {
+        self.subject.own_fields(self.signals.len())
+    }
+
+    /// Whether the model has taken some of its fields for the joints of an arm.
+    pub fn is_of_arm(&self) -> bool {
+        self.subject.arm.is_some()
+    }
+
+    /// The model of the arm, with the field of each of its efforts.
+    pub fn arm(&self) -> Option<(&ArmModel, Vec<usize>)> {
+        Some((self.arm.as_ref()?, self.subject.arm.as_ref()?.efforts().collect()))
     }
 
     /// Whether the rate of a field is predicted in place of its value.
@@ -265,6 +316,11 @@ impl Relations {
             && self.outages.is_none_or(|outages| outages.field < fields)
             && self.limits.len() == tracks
             && (self.noise.is_empty() || self.noise.len() == tracks)
+            && (self.loads.is_empty() || self.loads.len() == tracks)
+            && self.subject.is_valid_for(fields)
+            && self.arm.as_ref().is_none_or(|arm| {
+                self.subject.arm.as_ref().is_some_and(|layout| arm.is_valid_for(layout, fields))
+            })
             && self.predictors.iter().all(|predictor| predictor.is_valid_for(fields))
             && self.series.values().all(|series| series.is_valid_for(fields, tracks))
     }

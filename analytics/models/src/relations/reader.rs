@@ -6,9 +6,10 @@
 //! readers are serialised as part of a detector's saved state.
 
 use serde::{Deserialize, Serialize};
-use tidewire_novelty::{Cadence, Counter, nearest_equal};
+use tidewire_novelty::{Cadence, Counter, Interval, nearest_equal};
 
 use super::TimedRow;
+use super::lags::LagReader;
 use super::signals::{Signal, Treatment};
 
 /// The weight of a value in the recent level of a field that wanders.
@@ -23,7 +24,8 @@ const SECONDS_PER_DAY: f64 = 86_400.0;
 pub struct FieldReading {
     /// The value of a field, or the rate of a counter.
     pub value: f64,
-    /// The recent level of a field that wanders, the expected value of an aligned direction, or 0.
+    /// What the lag predicts, plus the recent level of a field that wanders, or the expected value
+    /// of an aligned direction.
     pub level: f64,
 }
 
@@ -32,6 +34,7 @@ pub struct FieldReading {
 pub struct FieldReader {
     cadence: Cadence,
     counter: Counter,
+    lag: LagReader,
     /// The moving average of a field that wanders or is a direction.
     level: Option<f64>,
     /// The last standardised signal, which holds while values are missing.
@@ -40,18 +43,43 @@ pub struct FieldReader {
 
 impl FieldReader {
     pub fn new() -> Self {
-        Self { cadence: Cadence::default(), counter: Counter::known(), level: None, held: None }
+        Self {
+            cadence: Cadence::default(),
+            counter: Counter::known(),
+            lag: LagReader::default(),
+            level: None,
+            held: None,
+        }
     }
 
-    /// Takes the next row. `None` if the field is missing, or a counter's rate is unknown.
+    /// Takes the next row. `None` if the field is missing, or its rate or lag is unknown.
     pub fn read(
         &mut self,
         signal: &Signal,
         (time, row): &TimedRow,
         field: usize,
     ) -> Option<FieldReading> {
-        let value = value_in(row, field)?;
+        let Some(lag) = &signal.lag else {
+            let value = value_in(row, field)?;
+            let interval = self.cadence.push(*time);
+            return self.treat(signal, value, interval, row);
+        };
+
+        // The trails follow every row, also one that lacks this field.
         let interval = self.cadence.push(*time);
+        let predicted = self.lag.push(lag, interval, row)?;
+        let value = value_in(row, field)?;
+        let remainder = self.treat(signal, value - predicted, interval, row)?;
+        Some(FieldReading { value, level: predicted + remainder.level })
+    }
+
+    fn treat(
+        &mut self,
+        signal: &Signal,
+        value: f64,
+        interval: Interval,
+        row: &[f64],
+    ) -> Option<FieldReading> {
         if let Some(alignment) = signal.alignment
             && let Some(turn) = signal.treatment.turn()
         {
@@ -82,17 +110,18 @@ impl FieldReader {
     }
 
     /// Decides which signal stands in for a row that has `value`, but gave no reading.
-    fn hold_without_reading(&mut self, treatment: Treatment, value: f64) {
+    fn hold_without_reading(&mut self, signal: &Signal, value: f64) {
+        let treatment = signal.treatment;
         if treatment == Treatment::Counter && value.is_finite() {
             // The counter's last rate may be far from the one that is unknown now.
             self.held = if self.counter.is_counter() { None } else { Some(0.0) };
-        } else if treatment == Treatment::Constant {
+        } else if treatment == Treatment::Constant || signal.lag.is_some() {
             self.held.get_or_insert(0.0);
         }
     }
 }
 
-fn value_in(row: &[f64], field: usize) -> Option<f64> {
+pub fn value_in(row: &[f64], field: usize) -> Option<f64> {
     row.get(field).copied().filter(|value| value.abs() <= MAX_MAGNITUDE)
 }
 
@@ -137,6 +166,7 @@ impl ExampleReader {
         self.previous = None;
         for field in &mut self.fields {
             field.counter.splice();
+            field.lag.splice();
             field.level = None;
         }
     }
@@ -154,7 +184,7 @@ impl ExampleReader {
         let fields = self.fields.iter_mut().zip(signals).zip(row);
         for (field, ((reader, signal), value)) in fields.enumerate() {
             let Some(reading) = reader.read(signal, timed, field) else {
-                reader.hold_without_reading(signal.treatment, *value);
+                reader.hold_without_reading(signal, *value);
                 continue;
             };
             actual[field] = reading.value;

@@ -14,6 +14,7 @@ use super::experience::Experience;
 use super::limits::MIN_DEVIATIONS;
 use super::matrix::Matrix;
 use super::rare_loads::UsualLoad;
+use super::rate::Thinner;
 use super::reader::{Example, ExampleReader, example_width};
 use super::signals::Signal;
 use super::track::Track;
@@ -41,10 +42,8 @@ const LONE_ROWS: u64 = 24;
 const CALM_ROWS: u32 = 10;
 /// A series that training has not seen is taken to be healthy for so many rows.
 const CALIBRATION_ROWS: u32 = 64;
-/// A deviation that lasts for so many rows and for an hour is accepted, so that it does not hide
-/// all later ones.
-const MAX_ALARM_ROWS: u64 = 2000;
-const MAX_ALARM_NS: i64 = 3_600_000_000_000;
+/// A deviation that a person accepts is learned once it has so many rows to learn from.
+const ACCEPTED_ROWS: u64 = 48;
 
 /// How a field differs from its prediction in one row. All values are in the field's unit.
 #[derive(Clone, Copy, Debug)]
@@ -84,10 +83,8 @@ struct PendingExample {
 }
 
 /// A deviation of one field that has reached the threshold, and has not ended yet.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct Alarm {
-    /// The time of the first row, in ns.
-    since: i64,
     /// The number of rows that were not calm.
     rows: u64,
     /// The number of calm rows since the last of those.
@@ -98,24 +95,21 @@ struct Alarm {
 }
 
 impl Alarm {
-    fn new(since: i64) -> Self {
-        Self { since, rows: 0, calm_rows: 0, strength: 0.0 }
-    }
-
     fn push(&mut self, score: f64) {
         self.strength += (score.min(MAX_STRENGTH) - self.strength) / STRENGTH_ROWS;
         self.rows += u64::from(score >= DEADBAND);
         self.calm_rows = if score < DEADBAND { self.calm_rows + 1 } else { 0 };
-    }
-
-    fn has_lasted_too_long(&self, time: i64) -> bool {
-        self.rows >= MAX_ALARM_ROWS && time.saturating_sub(self.since) >= MAX_ALARM_NS
     }
 }
 
 /// What a model remembers of one series. It can be saved.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Residuals {
+    thinner: Thinner,
+    /// The score of each field, which holds in the rows that are thinned out.
+    scores: Vec<f64>,
+    /// The last row that was not thinned out has been judged.
+    is_judging: bool,
     reader: ExampleReader,
     /// The model's signals, or this machine's own if it has another size.
     signals: Vec<Signal>,
@@ -138,7 +132,6 @@ pub struct Residuals {
     calm_rows: u32,
     /// How many more rows of a new series are taken for healthy.
     rows_to_calibrate: u32,
-    is_unfit: bool,
 }
 
 impl Residuals {
@@ -151,6 +144,9 @@ impl Residuals {
     ) -> Self {
         let resized = experience.and_then(|experience| experience.signals.as_ref());
         Self {
+            thinner: Thinner::default(),
+            scores: vec![0.0; model.signals.len()],
+            is_judging: false,
             reader: ExampleReader::new(model.signals.len()),
             signals: resized.unwrap_or(&model.signals).clone(),
             tracks: initial_tracks(model, experience),
@@ -161,7 +157,6 @@ impl Residuals {
             rows_to_calibrate: if experience.is_some() { 0 } else { CALIBRATION_ROWS },
             recovery: 0.0,
             calm_rows: 0,
-            is_unfit: false,
         }
     }
 
@@ -170,10 +165,37 @@ impl Residuals {
         self.reader.splice();
     }
 
-    /// Whether a lasting deviation has been accepted: the machine is faulty, or the model is
-    /// outdated.
-    pub fn is_unfit(&self) -> bool {
-        self.is_unfit
+    /// Whether the model has judged the last row. It cannot while a field has never had a value.
+    pub fn is_judging(&self) -> bool {
+        self.is_judging
+    }
+
+    /// Lets the lags follow healthy rows from just before the first one, so that they need not
+    /// settle.
+    pub(super) fn prepare_lags(&mut self, rows: &[TimedRow]) {
+        if self.signals.iter().any(|signal| signal.lag.is_some()) {
+            for row in rows {
+                self.reader.read(&self.signals, row);
+            }
+            self.reader.splice();
+        }
+    }
+
+    /// Whether the rows are too slow for the model, which then judges none.
+    pub fn is_too_slow(&self, model: &Relations) -> bool {
+        let is_too_slow = model.intervals.is_some_and(|trained| self.thinner.is_too_slow(trained));
+        // The relations of an arm alone judge no field.
+        let is_needed = model.subject.has_other_fields(self.signals.len());
+        is_too_slow && is_needed && self.thinner.knows_rate()
+    }
+
+    /// Takes the deviations that last for normal, since a person has said so.
+    pub fn accept(&mut self, model: &Relations) {
+        for field in 0..self.alarms.len() {
+            if self.alarms[field].take_if(|alarm| alarm.rows >= ACCEPTED_ROWS).is_some() {
+                self.accept_recent(model, field);
+            }
+        }
     }
 
     /// The deviation of each row and field. `model` must be the one that created `self`.
@@ -189,26 +211,58 @@ impl Residuals {
         let mut deviations = vec![vec![Deviation::NONE; fields]; rows.len()];
         let mut inputs = Matrix::zeros(0, example_width(fields));
         let mut examples = Vec::with_capacity(rows.len());
+        let mut is_skipped = vec![false; rows.len()];
         for (row, timed) in rows.iter().enumerate() {
-            if let Some(example) = self.reader.read(&self.signals, timed) {
+            let Some(mut timed) = self.thinner.push_for(timed, model.intervals) else {
+                is_skipped[row] = true;
+                continue;
+            };
+            model.subject.hide(&mut timed);
+            let example = self.reader.read(&self.signals, &timed);
+            let is_too_slow =
+                model.intervals.is_some_and(|trained| self.thinner.is_too_slow(trained));
+            let example = example.filter(|_| !is_too_slow);
+            self.is_judging = example.is_some();
+            if let Some(example) = example {
                 inputs.values.extend_from_slice(&example.inputs);
                 examples.push(PendingExample { row, example, threshold: self.threshold() });
             }
         }
-        if examples.is_empty() {
-            return Ok(deviations);
+        if !examples.is_empty() {
+            self.judge_all(model, &inputs, examples, &mut deviations)?;
         }
 
-        let lasting = model.predictors[LASTING].residuals(&inputs)?;
-        let sudden = model.predictors[SUDDEN].residuals(&inputs)?;
+        for (row, is_skipped) in deviations.iter_mut().zip(is_skipped) {
+            for (deviation, held) in row.iter_mut().zip(&mut self.scores) {
+                if is_skipped {
+                    deviation.score = *held;
+                }
+                *held = deviation.score;
+            }
+        }
+        Ok(deviations)
+    }
+
+    /// Fills in the deviations of the rows that have an example. `inputs` are those of the examples.
+    fn judge_all(
+        &mut self,
+        model: &Relations,
+        inputs: &Matrix,
+        examples: Vec<PendingExample>,
+        deviations: &mut [Vec<Deviation>],
+    ) -> Result<(), ModelError> {
+        let fields = model.signals.len();
+        let lasting = model.predictors[LASTING].residuals(inputs)?;
+        let sudden = model.predictors[SUDDEN].residuals(inputs)?;
         for (index, PendingExample { row, example, threshold }) in examples.into_iter().enumerate()
         {
-            for field in (0..fields).filter(|field| !example.actual[*field].is_nan()) {
+            let judged = (0..fields).filter(|field| model.subject.judges(*field, fields));
+            for field in judged.filter(|field| !example.actual[*field].is_nan()) {
                 let residuals = [lasting.row(index)[field], sudden.row(index)[field]];
                 let Judgement { deviation, is_fading } =
                     self.judge(model, &example, field, residuals, threshold);
                 if self.rows_to_calibrate == 0 {
-                    let score = self.follow_alarm(model, field, example.time, deviation.score);
+                    let score = self.follow_alarm(model, field, deviation.score);
                     // An alarm ends with the last row that is wrong itself.
                     let score = if is_fading { 0.0 } else { score };
                     deviations[row][field] = Deviation { score, ..deviation };
@@ -217,7 +271,7 @@ impl Residuals {
             self.follow_recovery();
             self.follow_calibration(model);
         }
-        Ok(deviations)
+        Ok(())
     }
 
     /// Counts down the first rows of a new series, and accepts their residuals after the last.
@@ -280,10 +334,11 @@ impl Residuals {
         threshold: f64,
     ) -> Judgement {
         let mean = self.means.get(field).copied().unwrap_or_default();
-        let load = UsualLoad::new(mean, model.spreads[field]);
         let signal = example.inputs[field];
 
         let index = track_index(predictor, field, model.signals.len());
+        let known = model.loads.get(index).copied();
+        let load = UsualLoad { known, ..UsualLoad::new(mean, model.spreads[field]) };
         let track = &mut self.tracks[index];
         let (excess, normal_residual) =
             track.push(load, signal, residual, &model.limits[index], model.noise.get(index));
@@ -302,7 +357,7 @@ impl Residuals {
 
     /// Begins, continues or ends a field's alarm. Returns the score to report, which stays at the
     /// threshold while an alarm is within its deadband.
-    fn follow_alarm(&mut self, model: &Relations, field: usize, time: i64, score: f64) -> f64 {
+    fn follow_alarm(&mut self, model: &Relations, field: usize, score: f64) -> f64 {
         let is_lone = model.explained(field).is_none();
         let score = if is_lone { score / LONE_THRESHOLD } else { score };
         if score >= DEADBAND {
@@ -314,17 +369,13 @@ impl Residuals {
             return score;
         }
 
-        let alarm = self.alarms[field].get_or_insert(Alarm::new(time));
+        let alarm = self.alarms[field].get_or_insert_default();
         alarm.push(score);
         self.recovery = self.recovery.max(RECOVERY_SHARE * alarm.strength);
         let is_reported = score >= DEADBAND && (!is_lone || alarm.rows >= LONE_ROWS);
 
         if alarm.calm_rows == CALM_ROWS {
             self.alarms[field] = None;
-        } else if alarm.has_lasted_too_long(time) {
-            self.alarms[field] = None;
-            self.is_unfit = true;
-            self.accept_recent(model, field);
         }
         if is_reported { score.max(1.0) } else { 0.0 }
     }

@@ -14,9 +14,11 @@ use serde::{Deserialize, Serialize};
 use tidewire_novelty::Counter;
 
 use super::directions::{Alignment, are_directions};
+use super::lags::{Lag, find_lags};
 use super::reader::FieldReader;
 use super::sizes::Span;
 use super::{Fleet, TimedRow};
+use crate::ModelError;
 use crate::numeric::stats::mean;
 use crate::numeric::{mean_std, quantile};
 
@@ -49,8 +51,8 @@ pub enum Treatment {
 
 impl Treatment {
     /// Chooses the first treatment that suits the field in at least half of the machines.
-    fn fit(fleet: &Fleet, field: usize) -> Self {
-        let plain = Signal::unscaled(Self::Value);
+    fn fit(fleet: &Fleet, field: usize, lag: Option<Lag>) -> Self {
+        let plain = Signal { lag, ..Signal::unscaled(Self::Value) };
         let columns: Vec<Vec<f64>> = fleet.values().map(|rows| plain.values(rows, field)).collect();
         let is_common = |test: fn(&[f64]) -> bool| {
             2 * columns.iter().filter(|column| test(column)).count() >= columns.len()
@@ -87,6 +89,9 @@ pub struct Signal {
     /// level.
     #[serde(default)]
     pub alignment: Option<Alignment>,
+    /// What follows from the past of other fields is taken out first.
+    #[serde(default)]
+    pub lag: Option<Lag>,
     pub centre: f64,
     pub scale: f64,
     /// The span that a machine of the usual size has.
@@ -96,13 +101,20 @@ pub struct Signal {
 
 impl Signal {
     fn unscaled(treatment: Treatment) -> Self {
-        Self { treatment, alignment: None, centre: 0.0, scale: 1.0, span: Span::default() }
+        Self {
+            treatment,
+            alignment: None,
+            lag: None,
+            centre: 0.0,
+            scale: 1.0,
+            span: Span::default(),
+        }
     }
 
     /// Fits the signal of the next field. `earlier` has the signals of all fields before it.
-    fn fit(fleet: &Fleet, earlier: &[Self]) -> Self {
+    fn fit(fleet: &Fleet, earlier: &[Self], lag: Option<Lag>) -> Self {
         let field = earlier.len();
-        let mut signal = Self::unscaled(Treatment::fit(fleet, field));
+        let mut signal = Self { lag, ..Self::unscaled(Treatment::fit(fleet, field, lag)) };
         if let Some(turn) = signal.treatment.turn() {
             let mut alike =
                 (0..field).filter(|other| earlier[*other].treatment == signal.treatment);
@@ -119,7 +131,10 @@ impl Signal {
     fn standardised_for(mut self, mut values: Vec<f64>) -> Self {
         clip_glitches(&mut values);
         (self.centre, self.scale) = mean_std(&values);
-        if self.scale <= MIN_RELATIVE_SCALE * self.centre.abs() {
+        if let Some(lag) = self.lag {
+            // The limits are never below a share of the scale, and that must be one of the field.
+            self.scale = lag.deviation;
+        } else if self.scale <= MIN_RELATIVE_SCALE * self.centre.abs() {
             self.scale = if self.centre == 0.0 { 1.0 } else { self.centre.abs() };
             if self.treatment == Treatment::Value {
                 self.treatment = Treatment::Constant;
@@ -145,7 +160,7 @@ impl Signal {
     fn values_at_usual_size(&self, rows: &[TimedRow], field: usize) -> Vec<f64> {
         let mut values = self.values(rows, field);
         let span = Span::of(values.clone());
-        if span.differs_from(self.span) {
+        if span.differs_from(self.span) && self.lag.is_none() {
             for value in &mut values {
                 *value = span.map_to(self.span, *value);
             }
@@ -156,7 +171,7 @@ impl Signal {
     /// The signal for the machine of these rows. `None` if that has the usual size.
     fn resized(&self, rows: &[TimedRow], field: usize) -> Option<Self> {
         let span = Span::of(self.values(rows, field));
-        span.differs_from(self.span).then(|| Self {
+        (span.differs_from(self.span) && self.lag.is_none()).then(|| Self {
             centre: self.span.map_to(span, self.centre),
             scale: self.scale * span.width() / self.span.width(),
             span,
@@ -175,12 +190,23 @@ pub struct FleetSignals {
 
 impl FleetSignals {
     /// Takes all machines to have one size.
-    pub fn fit(fleet: &Fleet, fields: usize) -> Self {
+    pub fn fit(fleet: &Fleet, fields: usize) -> Result<Self, ModelError> {
         let mut usual = Vec::with_capacity(fields);
         for _ in 0..fields {
-            usual.push(Signal::fit(fleet, &usual));
+            usual.push(Signal::fit(fleet, &usual, None));
         }
-        Self::of_one_size(usual)
+
+        let mut plain = Vec::from_iter(0..fields);
+        plain.retain(|field| {
+            matches!(usual[*field].treatment, Treatment::Value | Treatment::Wanderer)
+        });
+        for (field, lag) in find_lags(fleet, fields, &plain)?.into_iter().enumerate() {
+            // Any two trends fit each other, so a lag needs a field that goes up and down.
+            if lag.is_some() && usual[field].treatment == Treatment::Value {
+                usual[field] = Signal::fit(fleet, &usual[..field], lag);
+            }
+        }
+        Ok(Self::of_one_size(usual))
     }
 
     pub fn of_one_size(usual: Vec<Signal>) -> Self {
@@ -256,7 +282,10 @@ fn means_of_parts(values: &[f64], parts: usize) -> Vec<f64> {
 /// Whether the signals are those of this many fields, and refer to no other.
 pub fn are_valid_for(signals: &[Signal], fields: usize) -> bool {
     let mut alignments = signals.iter().flat_map(|signal| signal.alignment);
-    signals.len() == fields && alignments.all(|alignment| alignment.field < fields)
+    let mut leaders = signals.iter().flat_map(|signal| signal.lag).flat_map(|lag| lag.leaders());
+    signals.len() == fields
+        && alignments.all(|alignment| alignment.field < fields)
+        && leaders.all(|leader| leader < fields)
 }
 
 /// The full circle of each field that is a direction.

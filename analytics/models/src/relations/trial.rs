@@ -7,7 +7,7 @@ use serde::Serialize;
 use tidewire_novelty::{DEFAULT_SENSITIVITY, FieldOptions, Finding, Watch};
 
 use super::fit::last_rows;
-use super::{BATCH_ROWS, Fleet, Relations, TimedRow};
+use super::{BATCH_ROWS, Fleet, Relations, Subject, TimedRow};
 use crate::{FitOptions, ModelError};
 
 /// The last of so many parts of each series is held back.
@@ -61,8 +61,28 @@ impl Trial {
         options: &FitOptions,
         progress: &mut dyn FnMut(f64),
     ) -> Result<Option<Self>, ModelError> {
+        Self::run_subject(&Subject::default(), fleet, base, options, progress)
+    }
+
+    /// Works like [`Self::run`] with the arguments of [`Relations::fit_subject`].
+    ///
+    /// # Errors
+    /// The tensor library fails.
+    pub fn run_subject(
+        subject: &Subject,
+        fleet: &Fleet,
+        base: Option<&Relations>,
+        options: &FitOptions,
+        progress: &mut dyn FnMut(f64),
+    ) -> Result<Option<Self>, ModelError> {
         let learned = fleet.iter().map(|(name, rows)| (name.clone(), split(rows).0.to_vec()));
-        let model = match Relations::fit(&learned.collect(), base, options, progress) {
+        let model = match Relations::fit_subject(
+            subject.clone(),
+            &learned.collect(),
+            base,
+            options,
+            progress,
+        ) {
             Err(ModelError::TooLittleData { .. }) => return Ok(None),
             model => model?,
         };
@@ -76,7 +96,7 @@ impl Trial {
             trial.rows += held_back.len();
             trial.trained.add(held_back, &model.scan(name, held_back, DEFAULT_SENSITIVITY)?);
 
-            let found = scan_untrained(fields, last_rows(before, max_rows), held_back);
+            let found = scan_untrained(subject, fields, last_rows(before, max_rows), held_back);
             trial.untrained.add(held_back, &found);
         }
         Ok((trial.rows > 0).then_some(trial))
@@ -84,8 +104,18 @@ impl Trial {
 }
 
 /// What the detector without training finds in `warm_up` and the `rows` that follow.
-fn scan_untrained(fields: usize, warm_up: &[TimedRow], rows: &[TimedRow]) -> Vec<Finding> {
+fn scan_untrained(
+    subject: &Subject,
+    fields: usize,
+    warm_up: &[TimedRow],
+    rows: &[TimedRow],
+) -> Vec<Finding> {
     let mut watch = Watch::new(fields, FieldOptions::default()).with_alarms(DEFAULT_SENSITIVITY);
+    subject.pose.fields().for_each(|field| watch.expect_pose(field));
+    watch.expect_inputs(subject.own_fields(fields));
+    if let Some(layout) = subject.arm.as_ref().filter(|layout| layout.has_positions()) {
+        watch.expect_arm(layout, None);
+    }
     let mut found = Vec::new();
     for batch in warm_up.chunks(BATCH_ROWS).chain(rows.chunks(BATCH_ROWS)) {
         watch.push_all(batch, |_, ended, _| found.extend(ended));

@@ -25,7 +25,7 @@ pub fn run(args: &Args, base_path: &Path, json: bool) -> anyhow::Result<()> {
 
     let failed = || format!("cannot train on {}", args.dir.display());
     let stats = Arc::new(DetectStats::default());
-    let recording = args.machines.recording(&args.dir, json).with_context(failed)?;
+    let recording = args.recording(json).with_context(failed)?;
     let topic = args.topic_in(&recording)?;
     let series = read_series(args, &recording, &topic, &stats).with_context(failed)?;
     let values: Vec<&[f64]> = series.iter().map(|series| series.values.as_slice()).collect();

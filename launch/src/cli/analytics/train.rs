@@ -17,13 +17,15 @@ use tidewire_models::relations::Trial;
 use tidewire_models::{Kind, Model, relations};
 
 use super::training_report::TrainingReport;
-use crate::cli::analytics::machines::{MachineColumns, table_of_file};
+use crate::cli::analytics::machines::{self, table_of_file};
 use crate::cli::paths::is_same_file;
+use crate::cli::recording::file_options::FileOptions;
 
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire train -d run1 --topic vibration -o vibration.twm\n  \
                   tidewire train -d run1 --topic cpu --field usage_idle -o cpu.twm\n  \
+                  tidewire train -d run1 --topic /odom --topic /cmd_vel -o base.twm\n  \
                   tidewire train -d run1 --topic current --kind pca --exclude-faults truth -o current.twm\n  \
                   tidewire train -d run1 --topic current --base chronos-bolt-tiny -o current-model\n\n\
                   The recording is assumed to show normal operation; --exclude-faults removes known faults."
@@ -32,9 +34,9 @@ pub struct Args {
     /// Folder of the recording, or a file that can be imported
     #[arg(short, long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// Topic or table to learn [default: the only table of a file]
+    /// Topic or table to learn; further ones of the same machine help to predict it (repeatable) [default: the only table of a file]
     #[arg(short, long)]
-    topic: Option<String>,
+    topic: Vec<String>,
     /// Model file to write; a folder for a forecaster
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
@@ -51,8 +53,6 @@ pub struct Args {
     /// Only this collection point (repeatable)
     #[arg(long, value_name = "POINT")]
     pub point: Vec<String>,
-    #[command(flatten)]
-    pub machines: MachineColumns,
     /// Begin at this time: 2026-11-22T10:00:00Z, 2026-11-22, or 10m for 10 minutes ago
     #[arg(long, value_name = "TIME", value_parser = time_or_model)]
     from: Option<TimeOrModel>,
@@ -89,6 +89,8 @@ pub struct Args {
     /// Folder with IDL of types the recording does not describe (repeatable)
     #[arg(long, value_name = "DIR")]
     pub types: Vec<PathBuf>,
+    #[command(flatten)]
+    file_options: FileOptions,
 }
 
 /// `--from MODEL` is the older spelling of `--base MODEL`.
@@ -112,6 +114,14 @@ fn time_or_model(text: &str) -> Result<TimeOrModel, Usage> {
 }
 
 impl Args {
+    /// The folder of the recording to train on.
+    pub(super) fn recording(&self, json: bool) -> anyhow::Result<PathBuf> {
+        if !self.dir.is_file() {
+            self.file_options.require_unset()?;
+        }
+        machines::recording(&self.dir, &self.file_options, &[], json)
+    }
+
     /// The inclusive start and the exclusive end.
     pub(super) fn times(&self) -> Result<(Option<i64>, Option<i64>), Usage> {
         let from = match (&self.from, self.old_from) {
@@ -133,7 +143,7 @@ impl Args {
 
     /// The topic or table to learn. `recording` is the folder that has the rows of `--dir`.
     pub(super) fn topic_in(&self, recording: &Path) -> Result<String, Usage> {
-        let topic = self.topic.clone().or_else(|| table_of_file(&self.dir, recording));
+        let topic = self.topic.first().cloned().or_else(|| table_of_file(&self.dir, recording));
         topic.ok_or_else(|| Usage("name the topic or table to learn with --topic".into()))
     }
 
@@ -176,6 +186,7 @@ impl Args {
         let options = [
             ("--kind", self.kind.as_ref().is_some_and(|kind| kind != Kind::Autoencoder.name())),
             ("--id", self.id.is_some()),
+            ("a second --topic", self.topic.len() > 1),
             ("--window", self.window > 0),
             ("--hop", self.hop > 0),
             ("--decimate", self.decimate > 0),
@@ -199,8 +210,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
 
     let window_kind = args.window_kind(base)?;
+    let companions = args.topic.get(1..).unwrap_or_default();
+    if window_kind.is_some() && !companions.is_empty() {
+        let message = "only a model of relations reads several topics: give one --topic, or leave out \
+             --kind, --window, --hop and --decimate";
+        return Err(Usage(message.into()).into());
+    }
     let types = tidewire_edge::base::bus::registry(&args.types)?;
-    let dir = args.machines.recording(&args.dir, json)?;
+    let dir = args.recording(json)?;
     let mut options = TrainOptions {
         topic: args.topic_in(&dir)?,
         id: args.id.clone().unwrap_or_default(),
@@ -218,8 +235,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     options.fit.epochs = args.epochs;
     options.fit.seed = args.seed;
 
-    let (Trained { model, damaged }, trial) = train(&dir, &types, options, window_kind, json)
-        .with_context(|| format!("cannot train on {}", args.dir.display()))?;
+    let (Trained { model, damaged }, trial) =
+        train(&dir, &types, options, companions, window_kind, json)
+            .with_context(|| format!("cannot train on {}", args.dir.display()))?;
     let bytes = save(&model, &args.output)?;
     let report = TrainingReport::of(&model, trial);
     if json {
@@ -240,6 +258,7 @@ fn train(
     dir: &Path,
     types: &TypeRegistry,
     options: TrainOptions,
+    companions: &[String],
     window_kind: Option<Kind>,
     json: bool,
 ) -> anyhow::Result<(Trained, Option<Trial>)> {
@@ -257,9 +276,10 @@ fn train(
         trained.map(|trained| (trained, None)).map_err(Into::into)
     } else {
         progress.show(|| format!("reading {}", options.topic));
-        let trained = tidewire_detect::learn_relations(dir, types, &options, &mut |done| {
-            progress.show(|| format!("training: {:.0} %", 100.0 * done));
-        });
+        let trained =
+            tidewire_detect::learn_relations_with(dir, types, &options, companions, &mut |done| {
+                progress.show(|| format!("training: {:.0} %", 100.0 * done));
+            });
         trained.map(|TrainedRelations { trained, trial }| (trained, trial))
     };
     progress.clear();
@@ -304,6 +324,11 @@ fn print_comparison_with_base(model: &Model) {
             "trained from scratch: error {from_scratch:.4} on held-out rows, {with_base:.4} with \
              the other model"
         ));
+        if model.relations().is_some() {
+            output::note(
+                "--base was dropped, since its relations show no clear gain on this machine",
+            );
+        }
         return;
     }
 

@@ -9,6 +9,7 @@ use serde::Serialize;
 use tidewire_edge::base::output;
 use tidewire_models::Model;
 use tidewire_models::relations::{FalseAlarms, Trial};
+use tidewire_novelty::arm::MIN_MOVING_SECONDS;
 
 const MAX_SHOWN_RELATIONS: usize = 10;
 
@@ -16,6 +17,9 @@ const MAX_SHOWN_RELATIONS: usize = 10;
 pub struct TrainingReport<'a> {
     /// The best explained field comes first.
     relations: Vec<Relation<'a>>,
+    /// How the model watches the joints, if the fields are those of an arm.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    arm: Option<ArmMethod>,
     /// The fields whose spectrum the model knows.
     spectra: Vec<&'a str>,
     outages: Option<Outages<'a>>,
@@ -24,6 +28,14 @@ pub struct TrainingReport<'a> {
     held_back: Option<Trial>,
     /// The model has learned neither relations nor spectra, and has not lowered the false alarms.
     adds_nothing: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum ArmMethod {
+    Motion,
+    Moments,
+    TooShort,
 }
 
 #[derive(Serialize)]
@@ -60,17 +72,31 @@ impl<'a> TrainingReport<'a> {
                 spectra.push(field.as_str());
             }
         }
+        let mut arm = learned.is_of_arm().then_some(ArmMethod::TooShort);
+        if let Some((model, efforts)) = learned.arm() {
+            arm = Some(if model.explained().is_empty() {
+                ArmMethod::Moments
+            } else {
+                ArmMethod::Motion
+            });
+            for (field, explained) in efforts.into_iter().zip(model.explained()) {
+                let follows = vec!["the motion"];
+                relations.push(Relation { field: &fields[field], explained: *explained, follows });
+            }
+        }
         relations.sort_by(|one, other| other.explained.total_cmp(&one.explained));
 
         let is_quieter = held_back.is_some_and(|trial| trial.trained.rows < trial.untrained.rows);
-        let adds_nothing = relations.is_empty() && spectra.is_empty() && !is_quieter;
+        let knows_moments = arm == Some(ArmMethod::Moments);
+        let adds_nothing =
+            relations.is_empty() && spectra.is_empty() && !is_quieter && !knows_moments;
         let outages = learned.outages().map(|found| Outages {
             periods: found.periods,
             rows: found.rows,
             field: &fields[found.field],
         });
         let other_sizes = learned.resized_series().collect();
-        Some(Self { relations, spectra, outages, other_sizes, held_back, adds_nothing })
+        Some(Self { relations, arm, spectra, outages, other_sizes, held_back, adds_nothing })
     }
 
     /// Prints what the model has learned.
@@ -84,6 +110,17 @@ impl<'a> TrainingReport<'a> {
         }
         if self.relations.len() > MAX_SHOWN_RELATIONS {
             output::say(&format!("and {} more", self.relations.len() - MAX_SHOWN_RELATIONS));
+        }
+        match self.arm {
+            Some(ArmMethod::Moments) => output::say(
+                "the joints lack positions, or have under 4 rows a second: their efforts are compared \
+                 with those of similar moments",
+            ),
+            Some(ArmMethod::TooShort) => output::say(&format!(
+                "the history is too short to learn the arm: record at least {MIN_MOVING_SECONDS} s of \
+                 its moves, and some minutes if you can"
+            )),
+            Some(ArmMethod::Motion) | None => {}
         }
         if !self.spectra.is_empty() {
             output::say(&format!(
@@ -113,6 +150,9 @@ impl<'a> TrainingReport<'a> {
             None => {
                 output::note("there are too few rows to try the model on some that it has not seen")
             }
+        }
+        if self.arm.is_some() {
+            return;
         }
         if self.adds_nothing {
             output::say(

@@ -6,8 +6,7 @@ use tidewire_edge::base::Bus;
 use tidewire_edge::base::time::TimeRange;
 use tidewire_edge::cli::foreground::TimeLimit;
 
-use crate::cli::analytics::machines::MachineColumns;
-use crate::kinds::csv::CsvFormat;
+use crate::cli::recording::file_options::FileOptions;
 use crate::kinds::detect;
 
 #[derive(Debug, clap::Args)]
@@ -52,9 +51,7 @@ pub struct Args {
     #[arg(long)]
     pub incidents: bool,
     #[command(flatten)]
-    pub machines: MachineColumns,
-    #[command(flatten)]
-    pub reading: CsvFormat,
+    pub file_options: FileOptions,
     #[command(flatten)]
     pub bus: Bus,
 }

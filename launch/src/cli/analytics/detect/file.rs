@@ -23,13 +23,7 @@ const PROGRESS_ROWS: usize = 256;
 /// Scans one file and prints the incidents: the most unusual, or all.
 pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     input::refuse_overwriting(file, args.html.as_deref())?;
-    let table = series::read(
-        file,
-        &args.reading,
-        &args.machines,
-        &args.params.fields,
-        &args.params.points,
-    )?;
+    let table = series::read(file, &args.file_options, &args.params.fields, &args.params.points)?;
     let RowScan { mut findings, incidents } = results::with_state(args, |incidents| {
         incidents.set_origin(&file.file_name().unwrap_or_default().to_string_lossy());
         Ok(scan(&table, args.params.false_alarms, incidents, json))

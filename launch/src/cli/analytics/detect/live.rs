@@ -44,10 +44,10 @@ impl NoticeOutput {
         }
     }
 
-    fn print(self, notice: Notice, announced: &mut HashSet<String>) {
+    fn print(self, notice: Notice, announced: &mut HashSet<String>, stop: &Stop) {
         match (self, notice) {
             (Self::IncidentsAsText, Notice::Incident(incident)) => {
-                print_incident(&incident, announced)
+                print_incident(&incident, announced, stop)
             }
             (Self::IncidentsAsJson, Notice::Incident(incident)) => {
                 output::say(&results::incident_json(&incident).to_string())
@@ -65,7 +65,7 @@ impl NoticeOutput {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    args.machines.require_unset()?;
+    args.file_options.require_only_csv_format()?;
     if let Some(dir) = &args.params.dir {
         input::refuse_file_as_recording(dir)?;
         if !dir.exists() {
@@ -85,7 +85,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         detect::run(&spec, &stop, &counts, |notice| drop(sender.send(notice.clone())))
     };
     let announced = RefCell::default();
-    let print = |notice| mode.print(notice, &mut announced.borrow_mut());
+    let print = |notice| mode.print(notice, &mut announced.borrow_mut(), &stop);
     let status = |report: &Report| {
         let written = report.topics.get(&args.params.output).map_or(0, |topic| topic.written);
         format!("{} anomaly samples written  {}", count(written), report.note)
@@ -108,11 +108,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 }
 
 /// Prints an incident when it begins and when it ends. `announced` has the ids of the ongoing ones.
-fn print_incident(incident: &Incident, announced: &mut HashSet<String>) {
+fn print_incident(incident: &Incident, announced: &mut HashSet<String>, stop: &Stop) {
     if !incident.ongoing {
         let was_announced = announced.remove(&incident.id);
         if was_announced {
-            print_end(incident);
+            print_end(incident, stop);
         }
     } else if incident.verdict != Verdict::Normal {
         let is_new = announced.insert(incident.id.clone());
@@ -139,12 +139,14 @@ fn print_start(incident: &Incident) {
     }
 }
 
-fn print_end(incident: &Incident) {
+fn print_end(incident: &Incident, stop: &Stop) {
     let Incident { id, point, kind, start_ns, end_ns, .. } = incident;
     let time = output::time(*end_ns);
     let duration = show::format_duration(end_ns.saturating_sub(*start_ns));
-    let line =
-        format!("{time}  {id} {point}  {kind} is over after {duration}, {}", details(incident));
+    // A detector that stops closes its incidents, whether their faults have ended or not.
+    let ending =
+        if stop.is_set() { "was open when the detector stopped, after" } else { "is over after" };
+    let line = format!("{time}  {id} {point}  {kind} {ending} {duration}, {}", details(incident));
     output::event(&output::plain(&line));
 }
 

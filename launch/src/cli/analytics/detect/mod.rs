@@ -60,11 +60,5 @@ fn scan_file(args: &Args, table: &Path, has_models: bool, json: bool) -> anyhow:
         !args.plot && args.html.is_none(),
         "--plot and --html are for CSV files, without a model"
     );
-    anyhow::ensure!(
-        args.reading.options() == Default::default(),
-        "the CSV format options are for CSV files here, without a model; otherwise: tidewire \
-         import {} -d DIR, then detect -d DIR",
-        table.display()
-    );
     recording::run(args, table, json)
 }

@@ -17,14 +17,14 @@ use tidewire_types::event::Anomaly;
 
 use super::{Args, results};
 use crate::cli::analytics::input::is_table;
-use crate::cli::analytics::machines::table_of_file;
+use crate::cli::analytics::machines::{self, table_of_file};
 
 pub fn run(args: &Args, input: &Path, json: bool) -> anyhow::Result<()> {
     let times = args.range.times()?;
     let model_files: Vec<_> = args.params.models.iter().filter(|path| !is_table(path)).collect();
     // The scan reports a model that cannot be loaded.
     let loaded: Vec<Model> = model_files.iter().filter_map(|file| Model::load(file).ok()).collect();
-    let dir = &args.machines.recording_for(&loaded, input, json)?;
+    let dir = &machines::recording(input, &args.file_options, &loaded, json)?;
     let table = table_of_file(input, dir);
     let models: Vec<_> = model_files
         .into_iter()

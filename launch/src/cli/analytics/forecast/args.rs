@@ -7,8 +7,7 @@ use tidewire_edge::base::time::TimeRange;
 use tidewire_edge::base::{Bus, Usage};
 use tidewire_edge::cli::foreground::TimeLimit;
 
-use crate::cli::analytics::machines::MachineColumns;
-use crate::kinds::csv::CsvFormat;
+use crate::cli::recording::file_options::FileOptions;
 use crate::kinds::forecast;
 
 #[derive(Debug, clap::Args)]
@@ -49,9 +48,7 @@ pub struct Args {
     #[command(flatten)]
     pub limit: TimeLimit,
     #[command(flatten)]
-    pub machines: MachineColumns,
-    #[command(flatten)]
-    pub reading: CsvFormat,
+    pub file_options: FileOptions,
     #[command(flatten)]
     pub bus: Bus,
 }
@@ -79,8 +76,13 @@ impl Args {
         }
     }
 
+    /// The zone of the seasons, which is empty unless it is given.
+    pub(super) fn zone(&self) -> String {
+        self.file_options.reading.zone.clone().unwrap_or_default()
+    }
+
     /// Resolves the time zone, and loads the pretrained model if one is named.
     pub(super) fn setup(&self) -> anyhow::Result<ForecastSetup> {
-        forecast::Setup { zone: self.reading.zone.clone(), model: self.params.model.clone() }.open()
+        forecast::Setup { zone: self.zone(), model: self.params.model.clone() }.open()
     }
 }

@@ -31,7 +31,7 @@ const MAX_TRAINING_ROWS: usize = 20_000;
 
 pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     input::refuse_overwriting(file, args.html.as_deref())?;
-    let mut table = series::read(file, &args.reading, &args.machines, &args.params.fields, &[])?;
+    let mut table = series::read(file, &args.file_options, &args.params.fields, &[])?;
     let (fields, forecasts): (Vec<usize>, Vec<Forecast>) =
         forecast_table(&mut table, args, json)?.into_iter().unzip();
     let charts =

@@ -15,9 +15,9 @@ use crate::kinds::forecast;
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
-    args.machines.require_unset()?;
+    args.file_options.require_only_csv_format()?;
     let mut params = json!(args.options());
-    params["zone"] = json!(args.reading.zone);
+    params["zone"] = json!(args.zone());
     params["model"] = json!(args.params.model);
     let spec = NodeSpec::of(&args.bus, "forecast", forecast::KIND.name, params);
 

@@ -16,6 +16,7 @@ use tidewire_detect::DetectStats;
 use tidewire_edge::base::{Usage, error};
 
 pub use self::args::Args;
+use super::machines;
 use crate::cli::recording::import_cache;
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
@@ -38,7 +39,7 @@ fn forecast_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()>
     let times = args.range.times()?;
     let options = args.options();
     let setup = args.setup()?;
-    let dir = &args.machines.recording(dir, json)?;
+    let dir = &machines::recording(dir, &args.file_options, &[], json)?;
     let stats = Arc::new(DetectStats::default());
     let types = args.bus.registry()?;
     let forecasts =

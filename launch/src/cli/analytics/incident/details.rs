@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use tidewire_capture::snapshots::Snapshot;
+use tidewire_capture::snapshots::ListedSnapshot;
 use tidewire_detect::StateDir;
 use tidewire_edge::base::output;
 use tidewire_edge::cli::recording::snapshot;
@@ -61,7 +61,7 @@ fn print_incident(incident: Incident, explanations: &[IncidentExplanation]) {
     }
 }
 
-fn print_snapshots(found: &[Snapshot], dir: &Path) {
+fn print_snapshots(found: &[ListedSnapshot], dir: &Path) {
     if found.is_empty() {
         output::print(&format!("\n{} has no snapshot of this incident\n", dir.display()));
         return;

@@ -14,14 +14,15 @@ use anyhow::Context;
 use tidewire_csv::{Cell, CsvError, Kind, Line, Reading};
 use tidewire_detect::is_measurement;
 use tidewire_edge::base::output;
-use tidewire_files::rows::{Imported, Rejected};
+use tidewire_files::rows::{Imported, Rejected, series_note};
 use tidewire_forecast::Zone;
 
 use self::offsets::UtcOffsets;
 use self::table::SeriesRow;
 pub use self::table::SeriesTable;
 use super::input::point_column;
-use super::machines::{self, MachineColumns};
+use super::machines;
+use crate::cli::recording::file_options::FileOptions;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::forecast::time_zone;
 
@@ -32,8 +33,7 @@ const MAX_REPORTED_ROWS: usize = 10;
 /// collection points. Invalid rows are reported and skipped.
 pub fn read(
     file: &Path,
-    format: &CsvFormat,
-    machine_columns: &MachineColumns,
+    options: &FileOptions,
     wanted_columns: &[String],
     wanted_points: &[String],
 ) -> anyhow::Result<SeriesTable> {
@@ -43,8 +43,10 @@ pub fn read(
         file.display()
     );
     let failed = || format!("cannot scan {}", file.display());
-    let mut source = Reading::open(file, &format.options()).with_context(failed)?;
-    let machine_names = machine_columns.in_csv(&source, wanted_columns).with_context(failed)?;
+    let format = &options.reading;
+    let mut source =
+        Reading::open_with_header(file, &format.options(), options.header).with_context(failed)?;
+    let machine_names = machines::in_csv(&source, options, wanted_columns).with_context(failed)?;
     let roles = ColumnRoles::assign(&mut source, &machine_names, wanted_columns, file)?;
 
     let mut collector = RowCollector {
@@ -67,7 +69,7 @@ pub fn read(
     let mut notes = source.guesses().to_vec();
     notes.extend(source.notes().into_iter().chain(trailing_notes));
     if !machine_names.is_empty() {
-        notes.push(machines::series_note(&machine_names));
+        notes.push(series_note(&machine_names));
     }
     notes.extend(roles.notes());
     notes.extend(note_on_empty_cells(&collector.rows));
