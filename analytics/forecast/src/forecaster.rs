@@ -13,6 +13,7 @@ use std::sync::Arc;
 use crate::backtest::{Backtest, BacktestOutcome, Backtests, MAX_BACKTESTS, Weights};
 use crate::calendar::Calendar;
 use crate::history::History;
+use crate::limits::Limits;
 use crate::methods::{Candidate, ExternalPredictor, Method, Methods, Predictor};
 use crate::pretrained::Prediction;
 use crate::series::Series;
@@ -110,7 +111,7 @@ pub struct Forecaster {
     last: Option<f64>,
     /// The number of known values so far.
     known: usize,
-    has_been_negative: bool,
+    limits: Limits,
     methods: Methods,
     known_at_last_fit: usize,
     pub(crate) backtests: Backtests,
@@ -142,7 +143,7 @@ impl Forecaster {
             series: Series { history: History::default(), calendar: None, memory },
             last: None,
             known: 0,
-            has_been_negative: false,
+            limits: Limits::UNKNOWN,
             methods: Methods::new(steps, options.inputs),
             known_at_last_fit: 0,
             weights: backtests.weights(),
@@ -177,9 +178,14 @@ impl Forecaster {
     }
 
     /// The least value of a forecast and of its interval: a series that has never been negative is
-    /// taken to stay so.
+    /// taken to stay so, and one that has often stopped at its lowest value to stop there again.
     pub fn floor(&self) -> f64 {
-        if self.has_been_negative { f64::NEG_INFINITY } else { 0.0 }
+        self.limits.floor()
+    }
+
+    /// The greatest such value, which is infinite unless the series has often stopped at its highest.
+    pub fn ceiling(&self) -> f64 {
+        self.limits.ceiling()
     }
 
     /// Forecasts the values after the last one.
@@ -257,7 +263,7 @@ impl Forecaster {
             }
         }
         self.last = Some(value);
-        self.has_been_negative |= value < 0.0;
+        self.limits.push(value);
         self.known += usize::from(is_new);
 
         if self.known >= MIN_VALUES && end >= self.next_origin {
@@ -363,7 +369,7 @@ impl Forecaster {
         }
 
         for value in &mut values {
-            *value = value.max(self.floor());
+            *value = value.max(self.floor()).min(self.ceiling());
         }
         if values.iter().all(|value| *value == last) {
             return (values, Candidate::Last);

@@ -13,6 +13,7 @@ mod deprecated;
 mod forecaster;
 mod grid;
 mod history;
+mod limits;
 mod linalg;
 mod methods;
 mod pretrained;

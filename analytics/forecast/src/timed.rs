@@ -95,9 +95,14 @@ impl GridForecaster {
         self.inner.earned(cost)
     }
 
-    /// The least value of a forecast: zero, unless the series has been negative.
+    /// The least value of a forecast: see [`Forecaster::floor`].
     pub fn floor(&self) -> f64 {
         self.inner.floor()
+    }
+
+    /// The greatest value of a forecast: see [`Forecaster::ceiling`].
+    pub fn ceiling(&self) -> f64 {
+        self.inner.ceiling()
     }
 
     /// The last step of the forecast, and the half-width of its interval if known. `None` if the
@@ -131,7 +136,7 @@ impl GridForecaster {
 
         let Prediction { values, low, high } = &mut prediction;
         for value in values.iter_mut().chain(low).chain(high) {
-            *value = value.max(self.floor());
+            *value = value.max(self.floor()).min(self.ceiling());
         }
 
         let beside_last = backtests.relative_error(weights, model_share as f32);

@@ -36,6 +36,29 @@ fn a_tank_runs_empty_and_an_account_is_overdrawn() {
 }
 
 #[test]
+fn a_valve_stops_where_it_has_always_stopped() {
+    // It travels between 15 and 85, and rests at each end for a varying time.
+    let mut opening = Vec::new();
+    for rest in [20, 90, 45, 130, 60] {
+        opening.extend((15..85).chain(std::iter::repeat_n(85, rest)).map(f64::from));
+        opening.extend((16..=85).rev().chain(std::iter::repeat_n(15, 150 - rest)).map(f64::from));
+    }
+    let reach = |values: &[f64]| {
+        let prediction = forecast(values).prediction;
+        let lowest = prediction.low.into_iter().fold(f64::INFINITY, f64::min);
+        (lowest, prediction.high.into_iter().fold(0.0, f64::max))
+    };
+
+    opening.extend((15..80).map(f64::from));
+    assert_eq!(reach(&opening).1, 85.0);
+    assert_eq!(reach(&opening[..opening.len() - 160]).0, 15.0);
+
+    // Once it has passed that level, that is no limit.
+    opening.extend((80..88).map(f64::from));
+    assert!(reach(&opening).1 > 88.0);
+}
+
+#[test]
 fn random_walks_have_no_cycle() {
     let mut noise = noise();
     let mut cycles = 0;
