@@ -230,7 +230,7 @@ impl OpenAnomalies {
     }
 
     fn result(&self) -> ResultSet {
-        ResultSet { columns: columns(), rows: self.0.iter().map(row).collect() }
+        ResultSet { columns: columns(), rows: self.0.iter().map(row).collect(), notes: Vec::new() }
     }
 }
 

@@ -235,6 +235,7 @@ mod tests {
     fn result(rows: &[Value]) -> ResultSet {
         let column = |name: &str, kind| Column { name: name.into(), kind };
         ResultSet {
+            notes: Vec::new(),
             columns: vec![
                 column("point", ColumnKind::Text),
                 column("a.unit", ColumnKind::Text),

@@ -24,7 +24,12 @@ pub fn once(rules: &Rules, dir: Option<&Path>) -> Vec<RuleResult> {
     let mut results = Vec::new();
     for rule in &rules.rules {
         let RuleSource::Query { language, text } = &rule.rule_source else { continue };
-        let found = recording.execute(*language, text).and_then(|result| find(rule, &result));
+        let found = recording.execute(*language, text).and_then(|result| {
+            for note in &result.notes {
+                tracing::warn!("the alert {} has a query with a note: {note}", rule.name);
+            }
+            find(rule, &result)
+        });
         let alerts = match found {
             Ok(findings) => Ok(fire_at_once(&rule.name, findings, now)),
             Err(error) => Err(error.to_string()),

@@ -35,6 +35,9 @@ pub(crate) struct Reporter {
     pub latest_row: String,
     /// When that row was first seen.
     pub reported_at: i64,
+    /// When the series was first listed.
+    #[serde(default)]
+    listed_at: i64,
     /// How often the latest row has changed.
     reports: u64,
     longest_pause: i64,
@@ -100,7 +103,9 @@ impl Reporters {
         // Each listed series moves back from `absent`, which leaves those that are not listed.
         let mut absent = std::mem::take(&mut self.0);
         for (series, latest_row) in reports {
-            let mut reporter = absent.remove(&series).unwrap_or_default();
+            let mut reporter = absent
+                .remove(&series)
+                .unwrap_or(Reporter { listed_at: now, ..Reporter::default() });
             reporter.see(latest_row, now);
             if !has_window && reporter.is_overdue(now) {
                 reporter.stopped_at.get_or_insert(now);
@@ -116,6 +121,27 @@ impl Reporters {
 
         let given_up = self.0.extract_if(.., |_, reporter| reporter.is_given_up(now));
         given_up.map(|(series, _)| series).collect()
+    }
+
+    /// Forgets the stopped series whose machine has gone on in a new one, such as after an update or
+    /// a restart, and returns them. A series that had begun before is a machine of its own.
+    pub fn retire_replaced(&mut self, machine_of: impl Fn(&Labels) -> Labels) -> Vec<Labels> {
+        if self.stopped().next().is_none() {
+            return Vec::new();
+        }
+        let mut newest_by_machine: BTreeMap<Labels, (i64, Labels)> = BTreeMap::new();
+        for (series, reporter) in &self.0 {
+            let listed = (reporter.listed_at, series.clone());
+            let newest = newest_by_machine.entry(machine_of(series)).or_insert(listed.clone());
+            *newest = listed.max(newest.clone());
+        }
+
+        let replaced = self.0.extract_if(.., |series, reporter| {
+            let (listed_at, newest) = &newest_by_machine[&machine_of(series)];
+            let has_successor = newest != series && *listed_at >= reporter.reported_at;
+            reporter.stopped_at.is_some() && has_successor
+        });
+        replaced.map(|(series, _)| series).collect()
     }
 
     pub fn count(&self) -> usize {
@@ -134,6 +160,26 @@ impl Reporters {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_series_is_replaced_only_by_one_that_begins_after_it() {
+        let series = |host: &str, firmware: &str| {
+            Labels::from([("host".into(), host.into()), ("firmware".into(), firmware.into())])
+        };
+        let host_of = |series: &Labels| Labels::from([("host".into(), series["host"].clone())]);
+        let mut reporters = Reporters::default();
+        let mut replaced_after = |minute: i64, listed: &[(&str, &str)]| {
+            let reports = listed.iter().map(|(host, fw)| (series(host, fw), minute.to_string()));
+            reporters.update(reports.collect(), true, minute * MINUTE_NS);
+            reporters.retire_replaced(host_of)
+        };
+
+        assert_eq!(replaced_after(0, &[("a", "1"), ("b", "1"), ("b", "2")]), []);
+        assert_eq!(replaced_after(1, &[("a", "1"), ("b", "1"), ("b", "2")]), []);
+        assert_eq!(replaced_after(2, &[("a", "2"), ("b", "2")]), [series("a", "1")]);
+        let stopped: Vec<_> = reporters.stopped().map(|(series, _)| series.clone()).collect();
+        assert_eq!(stopped, [series("b", "1")]);
+    }
 
     #[test]
     fn without_a_window_a_series_stops_after_five_of_its_pauses_and_is_given_up_after_a_week() {

@@ -8,6 +8,8 @@ use tidewire_query::arrow::datatypes::DataType;
 pub(crate) struct ResultSet {
     pub columns: Vec<Column>,
     pub rows: Vec<Vec<Value>>,
+    /// The warnings of the query.
+    pub notes: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -51,6 +53,7 @@ impl From<&Table> for ResultSet {
         Self {
             columns: columns.map(|(name, kind)| Column { name, kind }).collect(),
             rows: table.float_rows().collect(),
+            notes: table.notes().to_vec(),
         }
     }
 }

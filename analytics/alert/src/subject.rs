@@ -8,6 +8,7 @@
 use serde_json::Value;
 use tidewire_query::outline::{Outline, OutlineCondition, OutputColumn, quote_influxql};
 use tidewire_query::{FieldSchema, TableSchema};
+use tidewire_store::machine::{POINT, lasting_point};
 
 use crate::alert::Labels;
 use crate::find::{label_name, label_value};
@@ -32,6 +33,10 @@ pub(crate) struct Subject {
     signals: Vec<String>,
     /// The columns that tell the rule's series apart.
     series: Vec<SeriesColumn>,
+    /// The tags that change while their machine stays the same.
+    passing_tags: Vec<String>,
+    /// Whether a writer that starts again may get another collection point.
+    has_passing_points: bool,
     /// The tags for which the query demands one value.
     fixed_tags: Labels,
     /// The query's conditions on time and series, without those on values.
@@ -68,8 +73,11 @@ impl Subject {
             from: outline.from.clone(),
             accumulates: outline.accumulates,
             series: series_columns(rule, outline, schema, result),
+            passing_tags: schema.tags.clone(),
+            has_passing_points: !schema.lasting_points.is_empty() && !schema.has_declared_machine,
             ..Self::default()
         };
+        subject.passing_tags.retain(|tag| !schema.machine.contains(tag));
         for condition in &outline.conditions {
             subject.add_condition(condition, schema);
         }
@@ -139,6 +147,22 @@ impl Subject {
             .filter(|key| key.is_in_result)
             .filter_map(|key| Some((key.label.clone(), labels.get(&key.label)?.clone())))
             .collect()
+    }
+
+    /// What the labels of a series say of its machine.
+    pub fn machine_of(&self, series: &Labels) -> Labels {
+        let mut machine = series.clone();
+        for key in &self.series {
+            if self.passing_tags.contains(&key.column) {
+                machine.remove(&key.label);
+            } else if key.column == POINT
+                && self.has_passing_points
+                && let Some(point) = machine.get_mut(&key.label)
+            {
+                *point = lasting_point(point).into_owned();
+            }
+        }
+        machine
     }
 
     /// The machine and the chart of the series with these labels.

@@ -8,7 +8,6 @@
 //! the user manual is `docs/guides/rules.md`.
 
 mod bundle;
-mod cast;
 mod cells;
 mod counters;
 mod decoded;
@@ -26,7 +25,6 @@ mod rules;
 mod samples;
 mod series;
 mod types;
-mod unit;
 
 pub use bundle::Bundle;
 pub use counters::Count;

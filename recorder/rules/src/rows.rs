@@ -28,6 +28,8 @@ pub(crate) struct RuleRows {
     /// For each row, whether it is not to be stored.
     pub removed: Vec<bool>,
     pub failures: Vec<RowFailure>,
+    /// The columns whose type a rule has asked for.
+    pub declared: Vec<Column>,
 }
 
 #[derive(Clone, Debug)]
@@ -68,6 +70,7 @@ impl RuleRows {
             times: Arc::new(times),
             columns: columns.into_iter().map(share).collect(),
             failures: Vec::new(),
+            declared: Vec::new(),
         }
     }
 

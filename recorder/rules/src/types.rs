@@ -1,24 +1,25 @@
 //! The implicit rule that a field keeps the type that it has in its table. Numbers of another type
 //! pass, and are converted where that is lossless.
 //!
-//! There is one exception. A gateway's signals may share a field such as `value`, each in a series
+//! A type that the rule `schema` declares passes too. There is one more exception. A gateway's signals may share a field such as `value`, each in a series
 //! of its own, and some of them are never numbers. In such a *shared* field, a series is *bound* to
 //! the field's type only once it has had a value of that type.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt::Display;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use tidewire_store::{Store, StoreError, Want};
 use tidewire_table::{Cells, Column, Kind, Piece, Table};
+use tidewire_text::quote_identifier;
 
-use crate::cast::{cast_to_scalar, type_name};
 use crate::cells::rows_with_value;
 use crate::quality::QualifiedFields;
 use crate::rows::{RuleColumn, RuleRows};
 use crate::rule::RuleRef;
 use crate::series::{Tags, borrow_tags, read_tags};
+use tidewire_table::cast::{cast_to_scalar, type_name};
 
 /// These names tell no quantity, so the tags must tell what such a field holds.
 const SHARED_FIELDS: [&str; 5] = ["v", "val", "value", "reading", "data"];
@@ -28,6 +29,8 @@ pub(crate) struct TypeRule {
     /// Whether each series is bound, by field and series ID. A shared field is only tracked from
     /// its first value of a conflicting type on.
     bound_series: HashMap<Arc<str>, HashMap<u32, bool>>,
+    /// The fields whose declared type was reported to differ from the stored one.
+    reported: HashSet<Arc<str>>,
 }
 
 /// An incoming column, and the type that its field should have.
@@ -68,6 +71,10 @@ impl TypeRule {
             if qualified.owner(field).is_some() {
                 continue;
             }
+            if rows.declared.contains(&expected.column) {
+                self.report_declared_type(&expected.column, table);
+                continue;
+            }
 
             let conflicting_rows: Vec<usize> = rows_to_store(rows, index).collect();
             for row in conflicting_rows {
@@ -80,6 +87,20 @@ impl TypeRule {
             }
         }
         Ok(())
+    }
+
+    /// Says once where the values of a declared type are, and how to convert the earlier ones.
+    fn report_declared_type(&mut self, declared: &Column, table: &Table) {
+        if !self.reported.insert(declared.name.clone()) {
+            return;
+        }
+        let [table, field] = [&*table.name.name, &*declared.name].map(quote_identifier);
+        let kind = declared.kind.name();
+        tracing::warn!(
+            "a rule makes {field} of {table} a {kind}, but its stored values have another type, so \
+             the new ones are in a column beside it: to join them, send ALTER TABLE {table} ALTER \
+             COLUMN {field} TYPE {kind} to /query"
+        );
     }
 
     /// Whether the series of a row must keep the type that a field has in its table.

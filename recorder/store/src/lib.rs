@@ -29,6 +29,10 @@ pub mod catalog;
 pub mod correction;
 pub mod deletion;
 mod deprecated;
+#[doc(hidden)]
+pub mod description;
+#[doc(hidden)]
+pub mod documents;
 mod engine;
 pub mod files;
 #[doc(hidden)]
@@ -37,6 +41,8 @@ mod index;
 mod journal;
 mod load;
 mod lock;
+#[doc(hidden)]
+pub mod machine;
 mod maintenance;
 pub mod reader;
 mod recovery;

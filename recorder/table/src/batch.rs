@@ -142,7 +142,7 @@ impl Batch {
     /// have. Does nothing without [`Batch::with_remote_columns`].
     pub fn fetch_columns<'a>(&self, table: &Table, fields: impl Iterator<Item = &'a str>) {
         let Some(RemoteColumns(find)) = &self.remote_columns else { return };
-        if table.is_watched() || self.refuses(&table.name) {
+        if table.is_watched() || table.admits_nothing || self.refuses(&table.name) {
             return;
         }
 
@@ -205,18 +205,47 @@ impl Batch {
 
     /// The index of a table, which is added to the batch if it is missing.
     pub fn place(&mut self, name: &TableName) -> usize {
-        let known = if self.tables.len() <= MAX_LINEAR_SEARCH {
+        self.index_of(name).unwrap_or_else(|| self.add_table(self.destination(name)))
+    }
+
+    /// Like [`Batch::place`], for a writer that names its tables freely, and lets the table
+    /// [admit](Table::admit) each row. If the memory has no room for a new table, none is created,
+    /// and the index is that of a table which admits nothing.
+    #[doc(hidden)]
+    pub fn place_if_room(&mut self, name: &TableName) -> usize {
+        if let Some(index) = self.index_of(name) {
+            return index;
+        }
+        if self.refuses(name) || self.registry.has_room_for(name) {
+            return self.add_table(self.destination(name));
+        }
+
+        // All such names share one table, under a name that no writer can give.
+        let no_name = TableName::new("");
+        let known = self.index_of(&no_name);
+        known.unwrap_or_else(|| self.add_table(self.registry.refusing_table(&no_name).into()))
+    }
+
+    /// The rows at [`Batch::place_if_room`].
+    #[doc(hidden)]
+    pub fn rows_if_room(&mut self, name: &TableName) -> &mut Rows {
+        let index = self.place_if_room(name);
+        &mut self.tables[index]
+    }
+
+    #[inline]
+    fn index_of(&self, name: &TableName) -> Option<usize> {
+        if self.tables.len() <= MAX_LINEAR_SEARCH {
             self.tables.iter().position(|rows| rows.table.name == *name)
         } else {
             self.table_indices.get(name).copied()
-        };
-        if let Some(index) = known {
-            return index;
         }
+    }
 
+    fn add_table(&mut self, table: Arc<Table>) -> usize {
         let index = self.tables.len();
-        self.tables.push(Rows::new(self.destination(name)));
-        self.table_indices.insert(name.clone(), index);
+        self.table_indices.insert(table.name.clone(), index);
+        self.tables.push(Rows::new(table));
         index
     }
 
@@ -492,5 +521,33 @@ impl Rows {
         let field_of_columns = || self.table.schema.read().field_of_columns();
         let rows = UnsortedRows { series: self.series, times: self.times, columns };
         rows.sorted(arrival_index, field_of_columns)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_writer_leaves_no_table_behind_once_the_memory_is_full() {
+        let registry = Arc::new(Registry::default());
+        let mut name_count = 0;
+        // Each table uses up as much as a small table may.
+        while registry.has_room_for(&TableName::new("new")) {
+            name_count += 1;
+            registry.table(&TableName::new(format!("t{name_count}"))).charge_series(32 << 10);
+        }
+
+        let mut batch = Batch::new(registry.clone());
+        for name in ["new", "newer"] {
+            let table = batch.rows_if_room(&TableName::new(name)).table();
+            assert!(table.admit([].into_iter()).is_err());
+            assert!(table.admit_fields(["v"].into_iter()).is_err());
+        }
+
+        assert_eq!(batch.tables().len(), 1);
+        assert_eq!(registry.tables().len(), name_count);
+        assert_eq!(batch.rows_if_room(&TableName::new("t1")).table().name.name, "t1");
+        assert!(!batch.rows(&TableName::new("recovered")).table().is_scratch());
     }
 }

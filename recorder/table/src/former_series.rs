@@ -27,6 +27,9 @@ pub(crate) struct FormerSeries {
 impl FormerSeries {
     pub fn add_all(&self, table: &TableName, all_series: &Series) {
         let mut hashes = self.hashes.write();
+        if hashes.len() * ENTRY_BYTES < MEMORY.bytes() {
+            hashes.insert(self.hash_of_table(table));
+        }
         for series in 0..all_series.len() as u32 {
             if hashes.len() * ENTRY_BYTES >= MEMORY.bytes() {
                 return;
@@ -43,6 +46,15 @@ impl FormerSeries {
         tags: impl Iterator<Item = (&'a str, &'a str)>,
     ) -> bool {
         self.hashes.read().contains(&self.hash(table, tags))
+    }
+
+    pub fn contains_table(&self, table: &TableName) -> bool {
+        self.hashes.read().contains(&self.hash_of_table(table))
+    }
+
+    /// This differs from the hash of the table's series without tags.
+    fn hash_of_table(&self, table: &TableName) -> u64 {
+        !self.hasher.hash_one(table)
     }
 
     /// The order of the tags does not matter, and an empty one is absent.

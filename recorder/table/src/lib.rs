@@ -24,6 +24,7 @@
 
 mod batch;
 mod batch_schema;
+pub mod cast;
 mod cells;
 mod decimal;
 mod error;

@@ -41,6 +41,8 @@ pub struct Table {
     pub schema: RwLock<Schema>,
     dropped: AtomicBool,
     watched: bool,
+    /// Whether it stands for the tables that a full registry has no room for.
+    pub(crate) admits_nothing: bool,
     /// Whether other recorders were asked if this is an event table.
     was_looked_up: AtomicBool,
     /// How many columns a staging table has copied from the stored table of its name.
@@ -59,6 +61,7 @@ impl Table {
             schema: RwLock::default(),
             dropped: AtomicBool::new(false),
             watched: false,
+            admits_nothing: false,
             was_looked_up: AtomicBool::new(false),
             copied_columns: AtomicUsize::new(0),
             series: RwLock::default(),
@@ -122,7 +125,12 @@ impl Table {
     pub fn column(&self, column: &Column) -> u32 {
         // The read lock must end with this statement, before the write lock is taken.
         let known = self.schema.read().find(column);
-        known.unwrap_or_else(|| self.schema.write().add(column))
+        known.unwrap_or_else(|| {
+            let mut schema = self.schema.write();
+            let number = schema.add(column);
+            self.series_memory.grow_schema_to(schema.bytes());
+            number
+        })
     }
 
     /// Declares tags, which fixes their order.
@@ -157,10 +165,33 @@ impl Table {
         if !self.takes(tags.clone().map(|(name, _)| name)) {
             return Err(SeriesRefusal::TooManyTags);
         }
-        if !self.series_memory.may_grow() && !self.has_had(tags) {
+        if !self.may_grow() && !self.has_had(tags) {
             return Err(SeriesRefusal::TooManySeries);
         }
         Ok(())
+    }
+
+    /// Does for the fields of a row what [`Self::admit`] does for its series.
+    ///
+    /// # Errors
+    /// A field is new, and the table has no room for it.
+    #[doc(hidden)]
+    pub fn admit_fields<'a>(
+        &self,
+        mut fields: impl Iterator<Item = &'a str>,
+    ) -> Result<(), SeriesRefusal> {
+        let schema = self.schema.read();
+        // Columns may have been added to the schema directly.
+        self.series_memory.grow_schema_to(schema.bytes());
+        if self.may_grow() || fields.all(|field| schema.kind(field).is_some()) {
+            Ok(())
+        } else {
+            Err(SeriesRefusal::TooManySeries)
+        }
+    }
+
+    fn may_grow(&self) -> bool {
+        !self.admits_nothing && self.series_memory.may_grow()
     }
 
     fn has_had<'a>(&self, tags: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> bool {
@@ -281,7 +312,7 @@ impl Registry {
             old.dropped.store(true, Ordering::Release);
             successor.tables[old.id as usize] = Arc::new(Table::tombstone(old.id, &old.name));
             let id = successor.tables.len() as u32;
-            let series_memory = SeriesMemory::part_of(&self.series_total);
+            let series_memory = SeriesMemory::part_of(&self.series_total, &old.name);
             successor.tables.push(Arc::new(Table { id, series_memory, ..copy }));
             successor.indices.insert(old.name.clone(), id);
         }
@@ -329,6 +360,21 @@ impl Registry {
         list.indices.get(name).map(|index| list.tables[*index as usize].clone())
     }
 
+    /// Whether a writer may write under this name: its table exists, or a new one fits.
+    pub(crate) fn has_room_for(&self, name: &TableName) -> bool {
+        let has_room = self.series_total.has_room_for_small_table()
+            && self.watched_total.has_room_for_small_table();
+        has_room
+            || self.find(name).or_else(|| self.find_stored(name)).is_some()
+            || self.list.read().watched.contains_key(name)
+            || self.former_series.contains_table(name)
+    }
+
+    /// A scratch table that admits no series and no field.
+    pub(crate) fn refusing_table(&self, name: &TableName) -> Table {
+        Table { admits_nothing: true, ..self.scratch(name) }
+    }
+
     /// A table by its name, which is created if it is missing.
     pub fn table(&self, name: &TableName) -> Arc<Table> {
         let table = self.find_or_create(name);
@@ -367,7 +413,7 @@ impl Registry {
 
     fn new_table(&self, id: u32, name: &TableName, total: &Arc<SeriesTotal>) -> Table {
         Table {
-            series_memory: SeriesMemory::part_of(total),
+            series_memory: SeriesMemory::part_of(total, name),
             former_series: self.former_series.clone(),
             ..Table::new(id, name)
         }

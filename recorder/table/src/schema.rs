@@ -23,6 +23,9 @@ pub struct Column {
     pub kind: Kind,
 }
 
+/// What a schema takes for a column beside its name: an entry in its list and one in its map.
+const COLUMN_BYTES: usize = 128;
+
 /// All columns that a table ever had, in order of creation.
 #[derive(Clone, Debug, Default)]
 pub struct Schema {
@@ -35,6 +38,7 @@ pub struct Schema {
     /// The columns of each field that have a logical type.
     typed_columns_by_field: HashMap<Box<str>, Vec<u32>>,
     has_timestamps_or_lists: bool,
+    bytes: usize,
     /// Caches [`Self::field_of_columns`], since writes need it and computing it sorts all fields.
     field_of_columns: OnceLock<Vec<u32>>,
 }
@@ -99,6 +103,7 @@ impl Schema {
         Arc::make_mut(&mut self.columns).push(column.clone());
         self.columns_by_name.entry(column.name.clone()).or_default().push(number);
         self.field_of_columns = OnceLock::new();
+        self.bytes += COLUMN_BYTES + column.name.len();
         if column.is_arrival() {
             self.arrival = Some(number);
         } else if column.has_logical_type() {
@@ -106,6 +111,11 @@ impl Schema {
             self.has_timestamps_or_lists |= column.decimal().is_none();
         }
         number
+    }
+
+    /// About how much memory it takes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// The column of arrival numbers, if it is an event table.

@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tidewire_memory::Share;
 
-/// The series indexes of all tables together. A flush or a query needs a multiple of that.
+use crate::name::TableName;
+
+/// The series indexes and schemas of all tables together. A flush or a query needs a multiple of that.
 const LIMIT: Share = Share::one_in(16);
 
 /// A table with a smaller index takes new series even if others have used up the limit.
@@ -14,7 +16,7 @@ const SMALL_TABLE_BYTES: usize = 32 << 10;
 /// The limit for the first [`SMALL_TABLE_BYTES`] of all tables, or many small ones would have none.
 const SMALL_TABLES_LIMIT: Share = Share::one_in(32);
 
-/// What a table takes beside its index: its name, its schema and its entry in the catalog.
+/// What an empty table takes beside its name: its locks, its maps and its entry in the catalog.
 const TABLE_BYTES: usize = 512;
 
 /// Why a table [does not admit](crate::Table::admit) a writer's series.
@@ -25,7 +27,7 @@ pub enum SeriesRefusal {
     TooManyTags,
     #[error(
         "no more series fit into the memory limit: make what is unique to each row, such as an id, \
-         a field instead of a tag, or raise the limit"
+         the value of a field instead of a tag or a part of a name, or raise the limit"
     )]
     TooManySeries,
 }
@@ -43,27 +45,46 @@ impl SeriesTotal {
     pub fn fill(&self) -> f64 {
         self.all.load(Ordering::Relaxed) as f64 / LIMIT.bytes() as f64
     }
+
+    pub fn has_room_for_small_table(&self) -> bool {
+        self.has_room() || self.small.load(Ordering::Relaxed) < SMALL_TABLES_LIMIT.bytes()
+    }
+
+    fn has_room(&self) -> bool {
+        self.all.load(Ordering::Relaxed) < LIMIT.bytes()
+    }
 }
 
 /// One table's part of a total, until it is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct SeriesMemory {
     index: AtomicUsize,
-    /// The index, and what others keep for each series.
+    schema: AtomicUsize,
+    /// The table itself, its index, its schema, and what others keep for each series.
     own: AtomicUsize,
     total: Arc<SeriesTotal>,
 }
 
 impl SeriesMemory {
-    pub fn part_of(total: &Arc<SeriesTotal>) -> Self {
-        Self { index: AtomicUsize::new(0), own: AtomicUsize::new(0), total: total.clone() }
+    /// The part of a table that is still empty.
+    pub fn part_of(total: &Arc<SeriesTotal>, name: &TableName) -> Self {
+        let [index, schema, own] = [0; 3].map(AtomicUsize::new);
+        let memory = Self { index, schema, own, total: total.clone() };
+        // The registry has a second copy of the name as its key.
+        memory.charge(TABLE_BYTES + 2 * name.name.len());
+        memory
     }
 
     /// Notes the present size of the table's index, which never shrinks.
     pub fn grow_to(&self, index_bytes: usize) {
-        let bytes = TABLE_BYTES + index_bytes;
-        let before = self.index.fetch_max(bytes, Ordering::Relaxed);
-        self.charge(bytes.saturating_sub(before));
+        let before = self.index.fetch_max(index_bytes, Ordering::Relaxed);
+        self.charge(index_bytes.saturating_sub(before));
+    }
+
+    /// Notes the present size of the table's schema, which never shrinks.
+    pub fn grow_schema_to(&self, schema_bytes: usize) {
+        let before = self.schema.fetch_max(schema_bytes, Ordering::Relaxed);
+        self.charge(schema_bytes.saturating_sub(before));
     }
 
     pub fn charge(&self, bytes: usize) {
@@ -74,12 +95,11 @@ impl SeriesMemory {
     }
 
     pub fn may_grow(&self) -> bool {
-        self.total.all.load(Ordering::Relaxed) < LIMIT.bytes() || self.is_exempt()
-    }
-
-    fn is_exempt(&self) -> bool {
-        self.own.load(Ordering::Relaxed) < SMALL_TABLE_BYTES
-            && self.total.small.load(Ordering::Relaxed) < SMALL_TABLES_LIMIT.bytes()
+        if self.own.load(Ordering::Relaxed) < SMALL_TABLE_BYTES {
+            self.total.has_room_for_small_table()
+        } else {
+            self.total.has_room()
+        }
     }
 }
 
@@ -98,7 +118,8 @@ mod tests {
     #[test]
     fn large_tables_share_the_limit_and_a_small_one_is_exempt() {
         let total = Arc::default();
-        let [first, second, small] = [(); 3].map(|()| SeriesMemory::part_of(&total));
+        let name = TableName::new("pump");
+        let [first, second, small] = [(); 3].map(|()| SeriesMemory::part_of(&total, &name));
         first.grow_to(LIMIT.bytes() / 2);
         assert!(first.may_grow());
 

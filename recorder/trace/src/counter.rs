@@ -3,12 +3,14 @@
 //! A fall is a *reset*, after which the counter has started again from 0, unless it is one of
 //! these:
 //!
-//! - *jitter*: a small fall, which the next rise makes up for;
-//! - a *dropout*: a single low reading, after which the counter is back on its course;
-//! - a *rollover*: the counter has filled its register, and wrapped around.
+//! - *jitter*: a fall no larger than the counter's steps, which the next rise makes up for;
+//! - a *misreading*: a single low or high reading, after which the counter is back on its course;
+//! - a *rollover*: the counter has filled its register, and wrapped around;
+//! - an *exchange*: it goes on from a reading that it cannot have reached from 0.
 //!
-//! Only the readings next to a step decide that. So the step has the same growth in every query and
-//! in a rollup, and totals of adjacent ranges add up.
+//! All but plain resets and jitter are guesses, so they come with a [`Doubt`] that users get as a note.
+//! Only the readings next to a step decide. So the step has the same growth in every query and in a
+//! rollup, and totals of adjacent ranges add up.
 
 use std::ops::RangeInclusive;
 
@@ -39,8 +41,19 @@ const RECOVERY_SHARES: RangeInclusive<f64> = -0.001..=0.5;
 /// reset. So their falls are never jitter or dropouts.
 const SMALL_COUNT: f64 = 100.0;
 
-/// A step across a rollover is at most this many times as large as the steps around it.
-const ROLLOVER_STEPS: f64 = 3.0;
+/// Jitter, and a step across a rollover, are at most this many times as large as the steps around
+/// them.
+const USUAL_STEPS: f64 = 3.0;
+
+/// A counter does not suddenly count this many times as fast as before and after.
+const IMPLAUSIBLE_STEPS: f64 = 100.0;
+
+/// A smaller rise, as a share of the old reading, may be that of a machine which was idle before
+/// and after.
+const LEAP_SHARE: f64 = 0.01;
+
+/// The last digit of a counter that stands still may flicker by this much.
+const FLICKER: f64 = 1.0;
 
 /// A counter that fills more of its register in one step cannot be told from one that is reset.
 const ROLLOVER_SHARE: f64 = 0.125;
@@ -59,6 +72,41 @@ const REGISTERS: [f64; 11] = [
     2_147_483_648.0,
     4_294_967_296.0,
 ];
+
+/// What was guessed about a step of a counter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Doubt {
+    /// One of the two readings is taken for wrong, and skipped.
+    Misreading,
+    /// The counter is taken to have filled its register.
+    Rollover,
+    /// The counter is taken to have been exchanged or set, so the step adds nothing.
+    Exchange,
+    /// The counter rises far faster than before and after, and all of that counts.
+    Leap,
+    /// The counter is taken to have been reset, and to have counted unusually much since.
+    HighReset,
+    /// The counter falls again and again, so the step adds nothing.
+    Decline,
+}
+
+/// The growth of a step, and what that rests on.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Judgement {
+    pub growth: f64,
+    /// The guess, with the time of the reading that caused it.
+    pub doubt: Option<(Doubt, i64)>,
+}
+
+impl Judgement {
+    fn certain(growth: f64) -> Self {
+        Self { growth, doubt: None }
+    }
+
+    fn doubtful(growth: f64, doubt: Doubt, (time, _): Row) -> Self {
+        Self { growth, doubt: Some((doubt, time)) }
+    }
+}
 
 /// Two consecutive readings, and those around them.
 #[derive(Clone, Copy, Debug)]
@@ -83,33 +131,107 @@ impl CounterStep {
     /// Returns the increase from `from` to `to`, which is negative for jitter. `rollover` is the
     /// size of the counter's register, if the user has named it.
     pub fn growth(&self, rollover: Option<f64>) -> f64 {
+        self.judge(rollover).growth
+    }
+
+    /// Returns the [growth](Self::growth) together with any doubt about it.
+    pub fn judge(&self, rollover: Option<f64>) -> Judgement {
         let (_, from) = self.from;
         let (_, to) = self.to;
-        if to >= from {
-            // A rise out of a dropout counts from what the low reading should have been.
-            let bridged = self.before.and_then(|before| bridge_dropout(before, self.from, self.to));
-            return to - bridged.unwrap_or(from);
+        if let Some(judgement) = self.skip_misreading() {
+            return judgement;
+        }
+        if to < from {
+            return self.judge_fall(rollover);
         }
 
-        if let Some(bridged) =
-            self.after.and_then(|after| bridge_dropout(self.from, self.to, after))
-        {
-            return bridged - from;
+        let is_large = to - from > LEAP_SHARE * from.abs() && !is_small_count(to);
+        if is_large && self.is_implausible(to - from) {
+            return Judgement::doubtful(to - from, Doubt::Leap, self.to);
         }
+        Judgement::certain(to - from)
+    }
+
+    /// If one of the step's readings is wrong, counts from or to what it should have been.
+    fn skip_misreading(&self) -> Option<Judgement> {
+        let (_, from) = self.from;
+        let (_, to) = self.to;
+        let around_from = self.before.map(|before| [before, self.from, self.to]);
+        let around_to = self.after.map(|after| [self.from, self.to, after]);
+
+        // Between two dropouts, a true reading looks like a spike. So dropouts come first.
+        for is_misreading in [is_dropout, is_spike] {
+            let is_misread = |readings: &[Row; 3]| is_misreading(readings.map(|(_, value)| value));
+            if let Some(readings) = around_from.filter(is_misread) {
+                return Some(judge_misreading(to - interpolate(readings), readings));
+            }
+            if let Some(readings) = around_to.filter(is_misread) {
+                return Some(judge_misreading(interpolate(readings) - from, readings));
+            }
+        }
+        None
+    }
+
+    fn judge_fall(&self, rollover: Option<f64>) -> Judgement {
+        let (_, from) = self.from;
+        let (_, to) = self.to;
+        let exchange = Judgement::doubtful(0.0, Doubt::Exchange, self.to);
         if is_jitter(from, to) {
-            // The rise that follows makes up for it.
-            return to - from;
+            let falls = self.neighbouring_steps().map(|((_, from), (_, to))| to < from);
+            if falls.reduce(|before, after| before && after) == Some(true) {
+                return Judgement::doubtful(0.0, Doubt::Decline, self.to);
+            }
+            let neighbours =
+                self.neighbouring_steps().map(|((_, from), (_, to))| (to - from).abs());
+            let largest_jitter = FLICKER.max(USUAL_STEPS * neighbours.fold(0.0, f64::max));
+            // The rise that follows makes up for jitter.
+            return if from - to <= largest_jitter {
+                Judgement::certain(to - from)
+            } else {
+                exchange
+            };
         }
 
-        let register = match rollover {
-            Some(size) => (from <= size && from - to > size / 2.0).then_some(size),
-            None => self.overflowed_register(),
-        };
-        match register {
-            Some(size) => size + to - from,
-            // After a reset, the counter has grown from 0.
-            None => to,
+        match rollover {
+            Some(size) if from <= size && from - to > size / 2.0 => {
+                return Judgement::certain(size + to - from);
+            }
+            None if let Some(size) = self.overflowed_register() => {
+                return Judgement::doubtful(size + to - from, Doubt::Rollover, self.to);
+            }
+            _ => {}
         }
+        // After a reset, the counter has grown from 0.
+        let is_high = to >= SMALL_COUNT || (to > from / 2.0 && !is_small_count(to));
+        if to < 0.0 || (!is_small_count(to) && self.is_implausible(to)) {
+            exchange
+        } else if is_high && to > USUAL_STEPS * self.expected_growth() {
+            Judgement::doubtful(to, Doubt::HighReset, self.to)
+        } else {
+            Judgement::certain(to)
+        }
+    }
+
+    /// The steps before and after this one, as far as they are known.
+    fn neighbouring_steps(&self) -> impl Iterator<Item = (Row, Row)> {
+        let step_before = self.before.map(|before| (before, self.from));
+        step_before.into_iter().chain(self.after.map(|after| (self.to, after)))
+    }
+
+    /// Whether the neighbouring steps show that the counter cannot have counted so much in this one.
+    fn is_implausible(&self, growth: f64) -> bool {
+        let expected = self.expected_growth();
+        expected > 0.0 && growth > IMPLAUSIBLE_STEPS * expected
+    }
+
+    /// What the counter would count in this step at the higher pace of its neighbours.
+    fn expected_growth(&self) -> f64 {
+        let duration = passed(self.from.0, self.to.0);
+        let expected = self.neighbouring_steps().map(|((start, from), (end, to))| {
+            // A step that takes less time may still be as large, as with a count of events.
+            (to - from) * (duration / passed(start, end).max(1.0)).max(1.0)
+        });
+        expected.fold(0.0, f64::max)
     }
 
     /// The size of the common register that the counter has just filled, going by its pace.
@@ -123,7 +245,7 @@ impl CounterStep {
         let step_before = self.before.map_or(0.0, |(_, before)| from - before);
         let step_after = self.after.map_or(0.0, |(_, after)| after - to);
         let pace = step_before.max(step_after).max(to);
-        let largest_step = (ROLLOVER_STEPS * pace).min(ROLLOVER_SHARE * size);
+        let largest_step = (USUAL_STEPS * pace).min(ROLLOVER_SHARE * size);
         let step_across = size + to - from;
         (0.0..=largest_step).contains(&step_across).then_some(size)
     }
@@ -149,15 +271,31 @@ pub fn has_recovered(before: f64, low: f64, after: f64) -> bool {
     }
 }
 
-/// If the middle reading is a dropout, returns what it should have been, by linear interpolation.
-fn bridge_dropout(
-    (before_time, before): Row,
-    (low_time, low): Row,
-    (after_time, after): Row,
-) -> Option<f64> {
-    if !has_recovered(before, low, after) {
-        return None;
+/// Whether the middle reading is too low.
+fn is_dropout([before, middle, after]: [f64; 3]) -> bool {
+    has_recovered(before, middle, after)
+}
+
+/// Whether the middle reading is too high. A counter that is reset for each batch also returns to
+/// where it was, but that is near 0.
+fn is_spike([before, middle, after]: [f64; 3]) -> bool {
+    before >= SMALL_COUNT
+        && after >= before
+        && middle - after > IMPLAUSIBLE_STEPS * (after - before)
+        && !is_jitter(middle, after)
+}
+
+/// A reading that is off by no more than jitter is nothing that users need to hear of.
+fn judge_misreading(growth: f64, [(_, before), misread, _]: [Row; 3]) -> Judgement {
+    let (_, value) = misread;
+    if value < before && is_jitter(before, value) {
+        return Judgement::certain(growth);
     }
-    let share = passed(before_time, low_time) / passed(before_time, after_time).max(1.0);
-    Some(before + (after - before) * share)
+    Judgement::doubtful(growth, Doubt::Misreading, misread)
+}
+
+/// What the middle reading should have been, by linear interpolation.
+fn interpolate([(before_time, before), (middle_time, _), (after_time, after)]: [Row; 3]) -> f64 {
+    let share = passed(before_time, middle_time) / passed(before_time, after_time).max(1.0);
+    before + (after - before) * share
 }

@@ -73,6 +73,10 @@ impl Evaluation<'_> {
         text: &str,
     ) -> Result<Vec<Finding>, EvaluationError> {
         let result = self.recording.execute(language, text)?;
+        if !result.notes.is_empty() {
+            self.warn_once("has a query with a note", &result.notes.join("; "));
+        }
+        self.progress.notes.clone_from(&result.notes);
         let mut found = self.find(&result)?;
 
         self.update_subjects(&result);
@@ -223,10 +227,12 @@ impl Evaluation<'_> {
 
         let count_before = reporters.count();
         let given_up = reporters.update(subject.reports(&result), subject.has_window, self.now);
-        if reporters.count() != count_before {
+        let replaced = reporters.retire_replaced(|series| subject.machine_of(series));
+        if reporters.count() != count_before || !replaced.is_empty() {
             // The state file holds the series too.
             self.alerts.changes += 1;
         }
+        self.withdraw(&replaced, "Its machine now reports as another series.");
         self.withdraw(
             &given_up,
             "Its series has not reported for a week, and is no longer watched.",

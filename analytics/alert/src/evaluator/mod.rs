@@ -50,6 +50,8 @@ struct RuleProgress {
     subjects: BTreeMap<(usize, String), Subject>,
     /// Why the rule cannot be evaluated.
     error: Option<String>,
+    /// The notes of the latest result of its query.
+    notes: Vec<String>,
     /// The warnings that have been logged, so that each is logged once.
     warned: BTreeSet<&'static str>,
 }
@@ -136,6 +138,12 @@ impl Evaluator {
     pub fn failures(&self) -> impl Iterator<Item = (&str, &str)> {
         let rules = self.rules.rules.iter().zip(&self.progress);
         rules.filter_map(|(rule, progress)| Some((rule.name.as_str(), progress.error.as_deref()?)))
+    }
+
+    /// Each rule, and the notes of its latest result.
+    pub fn notes(&self) -> impl Iterator<Item = (&str, &[String])> {
+        let rules = self.rules.rules.iter().zip(&self.progress);
+        rules.map(|(rule, progress)| (rule.name.as_str(), progress.notes.as_slice()))
     }
 
     fn evaluate(&mut self, index: usize, rule: &Rule, now: i64, out: &mut Vec<Notification>) {

@@ -41,6 +41,8 @@ pub struct ListedRule {
     /// The rule's YAML, if it was saved through the server and can be changed there.
     text: Option<String>,
     pub error: Option<String>,
+    /// The warnings about the latest result of its query.
+    notes: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -77,7 +79,11 @@ impl Overview {
         let file_rules = file.rules.iter().map(|rule| ListedRule::of(rule, &failures));
         let saved_rules =
             saved.iter().map(|(name, rule)| ListedRule::of_saved(name, rule, &failures));
-        let rules = file_rules.chain(saved_rules).collect();
+        let notes: HashMap<&str, &[String]> = dispatcher.evaluator.notes().collect();
+        let mut rules: Vec<ListedRule> = file_rules.chain(saved_rules).collect();
+        for rule in &mut rules {
+            rule.notes = notes.get(&*rule.name).copied().unwrap_or_default().to_vec();
+        }
 
         let active = &dispatcher.evaluator.alert_state;
         let firing = active.firing().map(|alert| ListedAlert::of(&alert, dispatcher));
@@ -120,6 +126,7 @@ impl ListedRule {
             when: rule.when.clone(),
             text: None,
             error: failures.get(&*rule.name).map(|why| (*why).to_owned()),
+            notes: Vec::new(),
         }
     }
 

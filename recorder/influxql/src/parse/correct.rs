@@ -1,9 +1,25 @@
 //! Parses `ALTER TABLE` and `UPDATE`, which correct stored rows. InfluxDB has neither, so their
 //! syntax is that of PostgreSQL.
 
+use crate::FieldType;
 use crate::error::SyntaxError;
 use crate::parse::Parser;
 use crate::statement::{Alteration, Expr, Literal, Measurement, Statement, Which};
+
+/// The types of fields, by InfluxDB's names and by those of SQL.
+const TYPE_NAMES: [(&str, FieldType); 11] = [
+    ("FLOAT", FieldType::Float),
+    ("DOUBLE", FieldType::Float),
+    ("INTEGER", FieldType::Integer),
+    ("INT", FieldType::Integer),
+    ("BIGINT", FieldType::Integer),
+    ("UNSIGNED", FieldType::Unsigned),
+    ("BOOLEAN", FieldType::Boolean),
+    ("BOOL", FieldType::Boolean),
+    ("STRING", FieldType::String),
+    ("TEXT", FieldType::String),
+    ("VARCHAR", FieldType::String),
+];
 
 impl Parser<'_> {
     /// Parses what follows ALTER TABLE.
@@ -14,8 +30,16 @@ impl Parser<'_> {
             self.rename()?
         } else if self.is_next("DROP") {
             self.drop_columns()?
+        } else if self.accept("ALTER")? {
+            self.change_type()?
+        } else if self.accept("MERGE")? {
+            self.merge_column()?
+        } else if self.accept("SET")? {
+            self.set_machine()?
         } else {
-            return Err(self.expected("`DROP COLUMN`, `RENAME COLUMN` or `RENAME TO`"));
+            return Err(self
+                .expected("`DROP COLUMN`, `RENAME COLUMN` or `RENAME TO`")
+                .help("there are also ALTER COLUMN … TYPE, MERGE COLUMN … INTO and SET MACHINE"));
         };
         Ok(Statement::AlterTable { table, if_exists, alteration })
     }
@@ -29,6 +53,47 @@ impl Parser<'_> {
         let from = self.name("a field")?;
         self.expect("TO")?;
         Ok(Alteration::RenameColumn { from, to: self.name("the new name")? })
+    }
+
+    /// Parses what follows ALTER: `[COLUMN] field [SET DATA] TYPE type`.
+    fn change_type(&mut self) -> Result<Alteration, SyntaxError> {
+        self.accept("COLUMN")?;
+        let name = self.name("a field")?;
+        if self.accept("SET")? {
+            self.expect("DATA")?;
+        }
+        self.expect("TYPE")?;
+
+        for (word, to) in TYPE_NAMES {
+            if self.accept(word)? {
+                self.accept("PRECISION")?;
+                return Ok(Alteration::ChangeType { name, to });
+            }
+        }
+        Err(self.expected("`float`, `integer`, `unsigned`, `boolean` or `string`"))
+    }
+
+    /// Parses what follows MERGE: `[COLUMN] field INTO field`.
+    fn merge_column(&mut self) -> Result<Alteration, SyntaxError> {
+        self.accept("COLUMN")?;
+        let from = self.name("a field")?;
+        self.expect("INTO")?;
+        Ok(Alteration::MergeColumn { from, into: self.name("a field")? })
+    }
+
+    /// Parses what follows SET: `MACHINE (column, …)` or `MACHINE DEFAULT`.
+    fn set_machine(&mut self) -> Result<Alteration, SyntaxError> {
+        self.expect("MACHINE")?;
+        if self.accept("DEFAULT")? {
+            return Ok(Alteration::SetMachine(None));
+        }
+        self.expect("(")?;
+        let mut columns = Vec::new();
+        if !self.is_next(")") {
+            columns = self.comma_separated(|parser| parser.name("a column"))?;
+        }
+        self.expect(")")?;
+        Ok(Alteration::SetMachine(Some(columns)))
     }
 
     /// Parses a list of `DROP [COLUMN] [IF EXISTS] field`.

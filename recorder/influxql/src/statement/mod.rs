@@ -61,6 +61,12 @@ pub enum Alteration {
     RenameColumn { from: String, to: String },
     /// `RENAME TO name`
     RenameTo(String),
+    /// `ALTER COLUMN name TYPE float`
+    ChangeType { name: String, to: crate::FieldType },
+    /// `MERGE COLUMN from INTO into`
+    MergeColumn { from: String, into: String },
+    /// `SET MACHINE (a, b)`, or `None` for `SET MACHINE DEFAULT`.
+    SetMachine(Option<Vec<String>>),
 }
 
 impl Statement {

@@ -11,7 +11,7 @@ use super::yaml::{number_or, parse_text};
 use super::{NamePatterns, RowStep, RuleAction, RuleRef, RuleSource, UnitEffect};
 use crate::quality::QualifiedFields;
 use crate::rows::RuleRows;
-use crate::unit::{self, ConversionError, LinearConversion};
+use tidewire_csv::unit::{self, ConversionError, LinearConversion};
 
 #[derive(Clone, Debug)]
 struct ConvertRule {

@@ -11,11 +11,11 @@ use tidewire_yaml::{Fields, Node, Problems};
 
 use super::yaml::{parse_pairs, parse_text};
 use super::{RowStep, RuleAction, RuleRef, RuleSource};
-use crate::cast::{cast_to_scalar, cast_to_text, type_name};
 use crate::cells::rows_with_value;
 use crate::quality::QualifiedFields;
 use crate::rows::{RuleColumn, RuleRows};
 use crate::series::{RetagCache, TagError, Tags};
+use tidewire_table::cast::{cast_to_scalar, cast_to_text, type_name};
 
 #[derive(Clone, Debug)]
 struct SchemaRule {
@@ -136,7 +136,9 @@ impl RowStep for SchemaRule {
             // The fields `x_bad` and `x_quality` count as declared with `x`.
             let is_companion =
                 qualified.owner(&header.name).is_some_and(|owner| self.fields.contains(owner));
-            let changed_in_column = match self.fields.kind_of(&header.name) {
+            let declared_kind = self.fields.kind_of(&header.name);
+            rows.declared.extend(declared_kind.map(|kind| Column { kind, ..header.clone() }));
+            let changed_in_column = match declared_kind {
                 Some(kind) if kind == header.kind => continue,
                 Some(kind) => convert_column(rule, rows, index, kind),
                 None if is_companion => continue,

@@ -11,6 +11,7 @@ use tidewire_table::{TableName, timestamp_text};
 use tidewire_text::size::format_size;
 
 use super::condition::Matcher;
+use super::convert::Conversion;
 use super::delete_rows::RowDeletion;
 use super::edit::TableEdit;
 use super::plan::{CorrectionPlan, RollupEffect};
@@ -68,6 +69,10 @@ impl Correction {
                     let retagging = Retagging { tables, action, times: &rows.times, matcher };
                     retagging.add_to(&mut plan, &table)?;
                 }
+                Action::ConvertFields { from, into, kind } => {
+                    Conversion { tables, action, from, into, kind: *kind }
+                        .add_to(&mut plan, &table)?;
+                }
                 // A change of names or columns concerns all rows of the table and its rollups.
                 Action::DropFields(_) | Action::RenameField { .. } | Action::RenameTable { .. } => {
                     let rollups = RollupEffect::all(tables, &table);
@@ -82,7 +87,10 @@ impl Correction {
 
     /// Makes the plan, and refuses one that would lose rows, or leave a rollup wrong.
     fn exact_plan(&self, tables: &Tables) -> Result<CorrectionPlan<'_>, StoreError> {
-        let plan = self.plan(tables, MAX_STRETCHES)?;
+        let mut plan = self.plan(tables, MAX_STRETCHES)?;
+        if let Some(refusal) = plan.lossy_conversion.take() {
+            return Err(refusal);
+        }
         if let Some((first, last)) = plan.collisions {
             let [first, last] = [first, last].map(timestamp_text);
             return Err(StoreError::uncorrectable(

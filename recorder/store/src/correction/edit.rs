@@ -111,7 +111,12 @@ impl<'c> TableEdit<'c> {
         for field in schema.fields() {
             for number in field.columns {
                 let old = &schema.columns()[number as usize];
-                if let Some(new_name) = new_names.get(&*field.name) {
+                if let Action::ConvertFields { from, into, kind } = self.action
+                    && from.iter().any(|name| **name == *field.name)
+                {
+                    columns[number as usize] =
+                        Some(Column { name: into.as_str().into(), kind: *kind });
+                } else if let Some(new_name) = new_names.get(&*field.name) {
                     columns[number as usize] = new_name.as_ref().map(|name| old.renamed(name));
                 } else if new_names.contains_key(old.field()) {
                     // A field with numbers and texts shows as `level` and `level_string`. The

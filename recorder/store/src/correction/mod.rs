@@ -4,9 +4,9 @@
 //! writes new files beside the old ones, and one commit of the index exchanges them
 //! (`docs/decisions/0045-corrections.md`).
 //!
-//! A `request` becomes a `plan`, with an `edit` for each table; `delete_rows` and `set_tag` find
-//! the rows for that. `check` refuses a plan whose result would be wrong, and `apply` has `rewrite`
-//! write the new files before it commits them.
+//! A `request` becomes a `plan`, with an `edit` for each table; `delete_rows`, `set_tag` and
+//! `convert` find the rows for that. `check` refuses a plan whose result would be wrong, and `apply`
+//! has `rewrite` write the new files before it commits them.
 //!
 //! ```
 //! use tidewire_store::correction::{Action, Correction};
@@ -31,6 +31,7 @@
 mod apply;
 mod check;
 mod condition;
+mod convert;
 mod delete_rows;
 mod edit;
 mod plan;

@@ -21,6 +21,8 @@ pub struct CorrectionPlan<'c> {
     pub removed_windows: u64,
     /// The first and the last time at which two rows would get the same tags.
     pub collisions: Option<(i64, i64)>,
+    /// Why a conversion would lose a value.
+    pub lossy_conversion: Option<StoreError>,
 }
 
 /// One rollup of a corrected table.

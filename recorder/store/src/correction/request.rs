@@ -3,7 +3,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use tidewire_table::TableName;
+use tidewire_table::{Kind, TableName};
 
 use super::condition::{Matcher, Selection};
 use crate::base::StoreError;
@@ -38,6 +38,31 @@ pub enum Action {
     RenameTable {
         to: String,
     },
+    /// Moves the values of some fields into the field `into`, which may be one of them, and converts
+    /// them to a kind.
+    #[doc(hidden)]
+    ConvertFields {
+        from: Vec<String>,
+        into: String,
+        #[serde(with = "kind_number")]
+        kind: Kind,
+    },
+}
+
+/// A kind is serialised as the number that files use for it.
+mod kind_number {
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serializer};
+    use tidewire_table::Kind;
+
+    pub fn serialize<S: Serializer>(kind: &Kind, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_u8(*kind as u8)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Kind, D::Error> {
+        Kind::from_u8(u8::deserialize(deserializer)?)
+            .ok_or_else(|| D::Error::custom("unknown kind"))
+    }
 }
 
 impl Correction {
@@ -73,7 +98,10 @@ impl Action {
     /// Each field that changes, with its new name unless it is dropped.
     pub(super) fn field_names(&self) -> Vec<(String, Option<String>)> {
         match self {
-            Self::DropFields(names) => names.iter().map(|name| (name.clone(), None)).collect(),
+            // What a rollup has of converted fields is dropped, and built again.
+            Self::DropFields(names) | Self::ConvertFields { from: names, .. } => {
+                names.iter().map(|name| (name.clone(), None)).collect()
+            }
             Self::RenameField { from, to, suffixes } => {
                 let suffixes = suffixes.iter().map(String::as_str).chain([""]);
                 suffixes
@@ -105,6 +133,9 @@ impl fmt::Display for Correction {
             Action::DropFields(names) => write!(f, "drop {names:?}"),
             Action::RenameField { from, to, .. } => write!(f, "rename {from:?} to {to:?}"),
             Action::RenameTable { to } => write!(f, "rename to {to:?}"),
+            Action::ConvertFields { from, into, kind } => {
+                write!(f, "convert {from:?} into {into:?} of type {}", kind.name())
+            }
         }
     }
 }

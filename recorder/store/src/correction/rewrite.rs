@@ -12,6 +12,7 @@ use tidewire_table::{
     Batch, Cells, Column, Layer, Piece, ReadRequest, Table, TableView, arrival, part,
 };
 
+use super::convert::convert_cells;
 use super::edit::{RowKey, TableEdit, tags};
 use crate::base::StoreError;
 use crate::engine::Shared;
@@ -134,8 +135,8 @@ struct Portion<'a> {
 
 struct NewColumn {
     column: Column,
-    /// The numbers of the old columns that fill it. There are two if a write took the new name
-    /// after the correction was checked.
+    /// The numbers of the old columns that fill it. There are several if fields are merged, or
+    /// if a write took the new name after the correction was checked.
     sources: Vec<usize>,
 }
 
@@ -178,8 +179,17 @@ impl<'a> Portion<'a> {
 
         let mut columns = Vec::new();
         for NewColumn { column, sources } in &self.columns {
-            let gathered = sources.iter().filter_map(|old| Some(piece.cells[*old]?.gather(&kept)));
-            if let Some(cells) = gathered.reduce(overlay) {
+            let mut parts = Vec::new();
+            for cells in sources.iter().filter_map(|old| piece.cells[*old]) {
+                let (converted, rest) = convert_cells(cells.gather(&kept), column.kind);
+                parts.push(converted);
+                // Such values were written after the check. They stay, as a field of their own.
+                if let Some(rest) = rest {
+                    self.bytes += rest.bytes();
+                    columns.push((Column { name: column.name.clone(), kind: rest.kind() }, rest));
+                }
+            }
+            if let Some(cells) = parts.into_iter().reduce(overlay) {
                 self.bytes += cells.bytes();
                 columns.push((column.clone(), cells));
             }

@@ -2,11 +2,12 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use tidewire_table::{ReadRequest, TableName, TableView};
+use tidewire_table::{DATABASE, POLICY, ReadRequest, TableName, TableView};
 
 use super::keys::SampleFilter;
 use super::predicate::{Deletion, Predicate};
 use crate::base::StoreError;
+use crate::index::Rollup;
 use crate::reader::StoreReader;
 use crate::reader::scan::Scan;
 use crate::rows::table_error;
@@ -27,6 +28,29 @@ impl Deletion {
         } else {
             count_rows(reader, table, &predicate)
         }
+    }
+
+    /// The rows and samples that it selects in all its targets, without the windows of rollups.
+    #[doc(hidden)]
+    pub fn count_all(&self, reader: &StoreReader) -> Result<u64, StoreError> {
+        let predicate = Predicate::new(self)?;
+        let tables = reader.tables();
+        let catalog = tables.catalog();
+        let topic_policy = catalog.databases.get(DATABASE).map_or(POLICY, |own| &own.default);
+
+        let mut count = 0;
+        for table in catalog.tables_of(&self.database).filter(|table| !Rollup::is_one(table)) {
+            if predicate.target(table, false, topic_policy).is_some() {
+                count += count_rows(reader, table, &predicate)?;
+            }
+        }
+        for topic in reader.topics() {
+            let name = &topic.meta.name;
+            if predicate.target(&TableName::new(name), true, topic_policy).is_some() {
+                count += count_samples(reader, name, &predicate)?;
+            }
+        }
+        Ok(count)
     }
 }
 

@@ -1,14 +1,13 @@
-//! Lossless conversions between the types of values, for the rule `schema` and the rule that a
-//! field keeps its type.
+//! Lossless conversions between the types of values, for rules and for corrections.
 
-use tidewire_table::{Kind, Value};
+use crate::{Kind, Value};
 
 /// Beyond this, not every integer is exactly representable as a float.
 const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
 /// Converts a value to a number or a boolean, if nothing is lost. For strings, use
 /// [`cast_to_text`], which cannot fail.
-pub(crate) fn cast_to_scalar(value: Value<'_>, to: Kind) -> Option<Value<'static>> {
+pub fn cast_to_scalar(value: Value<'_>, to: Kind) -> Option<Value<'static>> {
     match value {
         Value::Float(value) => cast_float(value, to),
         Value::Integer(value) => cast_integer(value, to),
@@ -18,7 +17,7 @@ pub(crate) fn cast_to_scalar(value: Value<'_>, to: Kind) -> Option<Value<'static
     }
 }
 
-pub(crate) fn cast_to_text(value: Value<'_>) -> String {
+pub fn cast_to_text(value: Value<'_>) -> String {
     match value {
         Value::Text(text) => text.to_owned(),
         Value::Float(value) => value.to_string(),
@@ -69,7 +68,7 @@ fn parse(text: &str, to: Kind) -> Option<Value<'static>> {
 }
 
 /// The name of a type in messages.
-pub(crate) fn type_name(kind: Kind) -> &'static str {
+pub fn type_name(kind: Kind) -> &'static str {
     match kind {
         Kind::Float | Kind::Integer | Kind::Unsigned => "a number",
         Kind::Boolean => "true or false",
