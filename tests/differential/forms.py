@@ -232,8 +232,8 @@ FORMS = {
         "({zoned} {sign} {interval}) => shift({0}, {2} * {1}1)",
         "date_trunc({days}, {zoned})",
         "date_trunc('hour', {zoned}) => local_hour({0})",
-        "date_bin({long}, {zoned}) => local_bucket({0}, {1}, TIMESTAMP '1970-01-01')",
-        "time_bucket({long}, {time}, {zone}) => local_bucket({0}, zoned({1}), TIMESTAMP '1970-01-01')",
+        "date_bin({long}, {zoned}) => local_bucket({0}, {1}, first_bucket({0}))",
+        "time_bucket({long}, {time}, {zone}) => local_bucket({0}, zoned({1}), first_bucket({0}))",
         (
             "time_bucket(INTERVAL '1 day', {time}, {zone}, TIMESTAMPTZ '2025-01-01 17:00:00-05:00')"
             " => local_bucket(INTERVAL '1 day', zoned({0}), CAST(TIMESTAMPTZ '2025-01-01 17:00:00-05:00' AS TIMESTAMP))"

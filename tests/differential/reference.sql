@@ -6,7 +6,9 @@ PRAGMA disable_optimizer;
 
 CREATE MACRO zoned(time) AS timezone('UTC', CAST(time AS TIMESTAMP));
 CREATE MACRO utc(time) AS timezone('UTC', time);
-CREATE MACRO bucket(length, time) AS time_bucket(length, time, TIMESTAMP '1970-01-01');
+-- Weeks begin on Monday.
+CREATE MACRO first_bucket(length) AS CASE length WHEN INTERVAL '7 days' THEN TIMESTAMP '1970-01-05' ELSE TIMESTAMP '1970-01-01' END;
+CREATE MACRO bucket(length, time) AS time_bucket(length, time, first_bucket(length));
 CREATE MACRO local_bucket(length, time, origin) AS CAST(time_bucket(length, CAST(time AS TIMESTAMP), origin) AS TIMESTAMPTZ);
 -- Months come first, then days, then the time. DuckDB's own sum takes the opposite order if they are negative.
 CREATE MACRO shift(time, span) AS

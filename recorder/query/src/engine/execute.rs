@@ -4,6 +4,8 @@
 //! A statement can start again for as long as the caller has seen none of its rows. Where that may
 //! be needed, the start of the result is held back.
 
+use std::cell::OnceCell;
+use std::path::Path;
 use std::sync::Arc;
 
 use datafusion::error::DataFusionError;
@@ -19,7 +21,9 @@ use crate::error::QueryError;
 use crate::output::Table;
 use crate::rollup::UseRollups;
 use crate::source::shards::Attempt;
-use crate::source::{Catalog, ColumnRole, Diagnostics, OpenEnds, ReadScope, TableSource};
+use crate::source::{
+    Catalog, ColumnRole, Diagnostics, OpenEnds, ReadScope, SeriesFindings, TableSource,
+};
 use crate::sql::limits::Restart;
 use crate::sql::{
     asof, batch_bytes, buffer_start, column_names, decimals, events, limits, lists, series, wide,
@@ -120,18 +124,16 @@ impl EngineState {
         scope: &ReadScope,
     ) -> Result<StartedQuery, QueryError> {
         let mut retries = Retries::new(&self.pool);
-        let mut has_interleaved_sources = false;
+        let mut known = SeriesFindings::default();
         loop {
             let attempt = retries.begin_attempt();
-            match self.run_once(sql, scope, attempt, has_interleaved_sources).await {
-                // The rows have shown that a field which the statement groups or selects by tells
-                // their sources apart, like a tag. The second plan takes such fields for series,
-                // and so cannot report this again.
+            match self.run_once(sql, scope, attempt, known).await {
+                // The rows have shown that a total has followed the wrong series. Each finding can
+                // be new only once, so this ends.
                 Ok(StartedQuery::Running(execution))
-                    if execution.diagnostics.has_interleaved_sources()
-                        && !has_interleaved_sources =>
+                    if known.union(execution.diagnostics.findings()) != known =>
                 {
-                    has_interleaved_sources = true;
+                    known = known.union(execution.diagnostics.findings());
                     retries.reset_attempts();
                 }
                 Ok(outcome) => return Ok(outcome),
@@ -145,7 +147,7 @@ impl EngineState {
         sql: &str,
         scope: &ReadScope,
         attempt: &Arc<Attempt>,
-        has_interleaved_sources: bool,
+        findings: SeriesFindings,
     ) -> Result<StartedQuery, QueryError> {
         let SqlPlan {
             context,
@@ -170,8 +172,8 @@ impl EngineState {
             Some(range) => continuous::restrict_to_range(logical, range).map_err(failed)?,
             None => logical,
         };
-        let (plan, may_find_sources) =
-            plan_series_functions(plan, &context, &catalog, scope, has_interleaved_sources)
+        let (plan, has_totals) =
+            plan_series_functions(plan, &context, &catalog, scope, &self.dir, findings)
                 .map_err(failed)?;
         let plan = plan_lists_and_orderings(plan, &tables, has_lists).map_err(failed)?;
 
@@ -184,7 +186,8 @@ impl EngineState {
         let is_explain = matches!(plan, LogicalPlan::Explain(_));
         let mut stream = self.start_stream(context, plan, &catalog).await.map_err(failed)?;
         let may_lose_files = catalog.store().borrows() || catalog.session().is_some();
-        if may_lose_files || may_find_sources {
+        // Only its rows show whether a total has followed the right series, and what notes it has.
+        if may_lose_files || has_totals {
             stream = buffer_start(stream).await.map_err(failed)?;
         }
         let stream = wide::unpack(stream, &bundled_schema).map_err(failed)?;
@@ -239,25 +242,27 @@ fn reject_unbound_parameters(sql: &str, plan: &LogicalPlan) -> Result<(), QueryE
     Ok(())
 }
 
-/// Plans totals and gap filling. Also returns whether running the plan may reveal interleaved
-/// sources, and so require a second plan.
+/// Plans totals and gap filling. Also returns whether the plan has totals.
 fn plan_series_functions(
     plan: LogicalPlan,
     session: &SessionContext,
     catalog: &Arc<Catalog>,
     scope: &ReadScope,
-    has_interleaved_sources: bool,
+    dir: &Path,
+    findings: SeriesFindings,
 ) -> Result<(LogicalPlan, bool), DataFusionError> {
     let context = series::PlanContext {
         session,
         diagnostics: &catalog.diagnostics,
         expired: &UseRollups(catalog.clone()),
         is_continuous: scope.time_range().is_some(),
-        has_interleaved_sources,
-        may_find_sources: false.into(),
+        findings,
+        dir,
+        descriptions: OnceCell::new(),
+        has_totals: false.into(),
     };
     let plan = series::expand_aggregates(plan, &context)?;
-    Ok((plan, context.may_find_sources.get()))
+    Ok((plan, context.has_totals.get()))
 }
 
 /// Plans the operations on lists, the order of events that share a time, and ASOF joins.

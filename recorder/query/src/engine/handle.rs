@@ -1,10 +1,12 @@
 //! [`TableHandle`] describes one topic or row table, for tools that export or delete its data.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tidewire_influxql::Statement;
 use tidewire_store::correction::Correction;
 use tidewire_store::deletion::Deletion;
+use tidewire_store::description::{self, Descriptions};
 use tidewire_store::{Store, StoreError, StoreReader};
 
 use crate::influxql::{deletion_by_value, deletion_in};
@@ -97,7 +99,20 @@ impl TableHandle {
 
     /// Deletes all its data, with its rollups. A topic stays registered.
     pub fn drop_from(&self, store: &Store) -> Result<(), StoreError> {
-        self.table.id().drop_from(store)
+        let id = self.table.id();
+        id.drop_from(store)?;
+        let (database, name, _policy) = id.location();
+        // A description that cannot be removed does no harm: it is of fields that are gone.
+        let _ = description::forget(store.dir(), database, name);
+        Ok(())
+    }
+
+    /// The unit of each field for which an import has found one.
+    #[doc(hidden)]
+    pub fn units(&self, descriptions: &Descriptions) -> BTreeMap<String, String> {
+        let id = self.table.id();
+        let (database, name, _policy) = id.location();
+        descriptions.of(database, name).units
     }
 }
 

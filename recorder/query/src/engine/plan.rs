@@ -157,6 +157,9 @@ impl EngineState {
             None => plan_without_bundles(&planner, statement, session).await?,
         };
         notes.extend(wide::note_on_width(&logical));
+        if has_lists {
+            notes.extend(lists::note_on_order(&logical));
+        }
 
         let context = SessionContext::new_with_state(session);
         if catalog.has_rollups() {

@@ -2,11 +2,13 @@
 //!
 //! The *extent* of a table is its row count and its time range.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use datafusion::arrow::datatypes::{DataType, Field};
+use tidewire_store::description::{Descriptions, TableDescription};
+use tidewire_store::machine::{POINT, identifies_machine, lasting_point};
 use tidewire_store::replication::shards::INTERNAL_DATABASE;
 use tidewire_store::{Rollup, StoreError, TableName, TopicSummary};
 
@@ -35,6 +37,15 @@ pub struct TableSchema {
     pub times: Option<(i64, i64)>,
     /// The columns that identify a series.
     pub tags: Vec<String>,
+    /// The tags that identify a machine. The others tell its version or its process, or the table
+    /// has left them out of its declaration.
+    pub machine: Vec<String>,
+    /// Whether the table has declared what identifies its machines.
+    #[doc(hidden)]
+    pub has_declared_machine: bool,
+    /// What lasts of those collection points of a topic that change with each start of a writer.
+    #[doc(hidden)]
+    pub lasting_points: Vec<String>,
     /// The other columns, without `time`.
     pub fields: Vec<FieldSchema>,
 }
@@ -45,7 +56,7 @@ pub struct FieldSchema {
     pub name: String,
     /// `float`, `decimal`, `integer`, `boolean`, `string`, `bytes`, `time`, `list` or `other`.
     pub kind: &'static str,
-    /// The unit that the topic's type declares with `@unit`.
+    /// The unit that the topic's type declares with `@unit`, or that an imported file has named.
     pub unit: Option<String>,
 }
 
@@ -57,11 +68,16 @@ impl Engine {
             let failed = |error| self.state.store_error(error);
             let topics = topic_summaries(&catalog).map_err(failed)?;
 
+            // The tables are listed even if the file with their descriptions is damaged.
+            let descriptions = Descriptions::read(&self.state.dir).unwrap_or_default();
+
             let started = Instant::now();
             let mut schemas = Vec::new();
             for table in user_tables(&catalog) {
                 let with_extent = started.elapsed() < EXTENTS_TIMEOUT;
-                schemas.push(describe(&*table, &topics, with_extent).map_err(failed)?);
+                let mut schema = describe(&*table, &topics, with_extent).map_err(failed)?;
+                add_description(&mut schema, &*table, &topics, &descriptions);
+                schemas.push(schema);
             }
             Ok((schemas, catalog.diagnostics.damaged()))
         })
@@ -102,6 +118,9 @@ fn describe(
         rows: None,
         times: None,
         tags: Vec::new(),
+        machine: Vec::new(),
+        has_declared_machine: false,
+        lasting_points: Vec::new(),
         fields: Vec::new(),
     };
 
@@ -142,6 +161,37 @@ fn describe(
         }
     }
     Ok(schema)
+}
+
+/// Adds what identifies the table's machines, and the units that were declared for it.
+fn add_description(
+    schema: &mut TableSchema,
+    source: &dyn TableSource,
+    topics: &TopicSummaries,
+    descriptions: &Descriptions,
+) {
+    let id = source.id();
+    let (database, name, _policy) = id.location();
+    let TableDescription { machine: declared, mut units } = descriptions.of(database, name);
+    for field in schema.fields.iter_mut().filter(|field| field.unit.is_none()) {
+        field.unit = units.remove(&field.name);
+    }
+
+    schema.has_declared_machine = declared.is_some();
+    schema.machine = schema.tags.clone();
+    schema.machine.retain(|tag| identifies_machine(tag, declared.as_deref()));
+
+    let Some(topic) = topics.get(name).filter(|_| source.has_points_of_writers()) else { return };
+    let passing = topic.points.iter().filter(|point| lasting_point(point) != **point);
+    let lasting: Vec<String> = passing.map(|point| lasting_point(point).into_owned()).collect();
+    // Where one program has written all of a topic's instances, their keys alone name the machines.
+    let has_one_program = lasting.len() == topic.points.len()
+        && lasting.len() > 1
+        && lasting.iter().all(|point| *point == lasting[0]);
+    if declared.is_none() && has_one_program && schema.machine.len() > 1 {
+        schema.machine.retain(|tag| tag != POINT);
+    }
+    schema.lasting_points = BTreeSet::from_iter(lasting).into_iter().collect();
 }
 
 fn kind_name(column: &Field) -> &'static str {

@@ -5,25 +5,26 @@
 
 use tidewire_influxql::statement::Statement;
 use tidewire_influxql::{Options, QueryError};
-use tidewire_store::Store;
+use tidewire_store::StoreError;
 use tidewire_store::deletion::Deletion;
 
 use super::correct::Corrector;
 use super::deletion::deletion_without_targets;
+use super::describe;
 use super::errors::{read_error, write_error};
 use super::policies::{alter_policy, create_database, create_policy, drop_database, drop_policy};
 use super::ros_names::resolve_ros_names;
 use crate::source::{OpenStore, ReadScope, StoredNames};
 
 /// Applies a statement to `database`, unless it names another. A `DELETE` that names no retention
-/// policy applies to that of the scope, or to all.
+/// policy applies to that of the scope, or to all. Returns what a `DELETE` has removed.
 pub(super) fn apply(
     open: &OpenStore,
     statement: &Statement,
     database: &str,
     scope: &ReadScope,
     options: &Options,
-) -> Result<(), QueryError> {
+) -> Result<Option<Removed>, QueryError> {
     let store = &*open.store;
     // A change is checked against all that was acknowledged before it.
     if let Some(log) = store.replicated_log() {
@@ -38,6 +39,8 @@ pub(super) fn apply(
     };
     let statement = &*resolve_ros_names(statement, &|name| names.ros_topic(database, name, scope));
 
+    describe::check(store.dir(), database, statement)?;
+    let mut deleted = None;
     match statement {
         Statement::AlterPolicy { database, policy } => alter_policy(store, names, database, policy),
         Statement::CreateDatabase { name, policy } => {
@@ -58,37 +61,84 @@ pub(super) fn apply(
         | Statement::DropSeries(_)
         | Statement::AlterTable { .. }
         | Statement::Update { .. } => {
-            change_rows(store, names, statement, database, scope.policy(), options)
+            deleted = change_rows(open, names, statement, database, scope.policy(), options)?;
+            Ok(())
         }
         _ => Err(QueryError::new("this statement changes nothing", "run it as a query")),
+    }?;
+
+    describe::follow(store.dir(), database, statement).map_err(|error| {
+        let remedy = "units and machines are kept there; everything else has been changed";
+        QueryError::new(error.to_string(), remedy)
+    })?;
+    Ok(deleted)
+}
+
+/// What a `DELETE` has removed.
+pub(super) struct Removed {
+    rows: u64,
+    /// InfluxDB has no such statement, so no client expects its bare result.
+    pub tests_fields: bool,
+    has_rollups: bool,
+}
+
+impl Removed {
+    pub fn note(&self) -> String {
+        let Self { rows, .. } = *self;
+        let noun = if rows == 1 { "row" } else { "rows" };
+        let uncounted =
+            if self.has_rollups { ", besides any that only rollups still had" } else { "" };
+        format!("deleted {rows} {noun}{uncounted}")
     }
 }
 
+/// Returns what a `DELETE` has removed, if this recorder can count it.
 fn change_rows(
-    store: &Store,
+    open: &OpenStore,
     names: &StoredNames<'_>,
     statement: &Statement,
     database: &str,
     policy: Option<&str>,
     options: &Options,
-) -> Result<(), QueryError> {
+) -> Result<Option<Removed>, QueryError> {
+    let store = &*open.store;
     let catalog = names.synced_catalog(database).map_err(read_error)?;
+    // With several groups, this recorder has only some of the rows.
+    let is_counted = matches!(statement, Statement::Delete(_)) && catalog.session().is_none();
     let corrector = Corrector { catalog: &catalog, database, policy, now: options.now };
     if let Some(correction) = corrector.correction(statement)? {
         // The snapshot would keep the old files on the disk.
         drop(catalog);
-        return store.correct(&correction).map_err(write_error);
+        let removed = if is_counted { correction.dry_run(&store.tables()).ok() } else { None };
+        store.correct(&correction).map_err(write_error)?;
+        return Ok(removed.map(|removed| Removed {
+            rows: removed.rows,
+            tests_fields: true,
+            has_rollups: false,
+        }));
     }
     let (Statement::Delete(delete) | Statement::DropSeries(delete)) = statement else {
-        // This is an `ALTER TABLE` whose `IF EXISTS` leaves nothing to do.
-        return Ok(());
+        // This is an `ALTER TABLE` that changes no rows.
+        return Ok(None);
     };
 
+    let has_rollups = catalog.has_rollups();
     let deletion = deletion_without_targets(catalog, database, statement, options)?;
     let targets = if delete.from.is_empty() {
         vec![names.deletion_target(database, policy, None)]
     } else {
         delete.from.iter().map(|from| names.deletion_target(database, policy, Some(from))).collect()
     };
-    store.delete_where(&Deletion { targets, now: store.now(), ..deletion }).map_err(write_error)
+    let deletion = Deletion { targets, now: store.now(), ..deletion };
+    // Rows that cannot be read can still be deleted.
+    let count = if is_counted { count_deleted(open, &deletion).ok() } else { None };
+    store.delete_where(&deletion).map_err(write_error)?;
+    Ok(count.map(|rows| Removed { rows, tests_fields: false, has_rollups }))
+}
+
+/// The rows and samples that a deletion would remove now, without the windows of rollups.
+fn count_deleted(open: &OpenStore, deletion: &Deletion) -> Result<u64, StoreError> {
+    open.store.sync()?;
+    let snapshot = open.pool.snapshot(&ReadScope::all())?;
+    deletion.count_all(&snapshot)
 }

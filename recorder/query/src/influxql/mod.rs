@@ -40,6 +40,7 @@ mod change;
 mod correct;
 mod database;
 mod deletion;
+mod describe;
 mod errors;
 mod policies;
 mod query;
@@ -79,6 +80,8 @@ pub struct PartialResult {
     pub result: QueryResult,
     /// A warning for each part that is damaged or unavailable. Without any, the result is whole.
     pub damage_warnings: Vec<String>,
+    /// Says how many rows a `DELETE` has removed.
+    pub deleted: Option<String>,
 }
 
 impl PartialResult {
@@ -100,7 +103,7 @@ impl Influx {
         Self { open: OpenStore::new(store) }
     }
 
-    /// Runs one statement. A query sees all earlier writes. A modification returns an empty result.
+    /// Runs one statement. A query sees all earlier writes. A modification returns no series.
     ///
     /// `database` applies unless the statement names one. Its default is [`DATABASE`].
     ///
@@ -145,8 +148,14 @@ impl Influx {
     ) -> Result<PartialResult, QueryError> {
         let database = statement.database().or(database).unwrap_or(DATABASE);
         if statement.is_change() {
-            change::apply(&self.open, statement, database, scope, options)?;
-            return Ok(PartialResult::default());
+            let mut outcome = PartialResult::default();
+            if let Some(removed) = change::apply(&self.open, statement, database, scope, options)? {
+                outcome.deleted = Some(removed.note());
+                if removed.tests_fields {
+                    outcome.result.warnings.push(removed.note());
+                }
+            }
+            return Ok(outcome);
         }
 
         let mut attempt = Attempt::first();
@@ -276,7 +285,7 @@ impl Influx {
         result.warnings.extend(diagnostics.warnings());
         let damage_warnings =
             diagnostics.damaged().iter().map(|what| format!("{DAMAGE}{what}")).collect();
-        Ok(PartialResult { result, damage_warnings })
+        Ok(PartialResult { deleted: None, result, damage_warnings })
     }
 }
 

@@ -13,7 +13,7 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::logical_plan::Aggregate;
-use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
+use datafusion::logical_expr::{Expr, JoinType, LogicalPlan, Sort, TableScan, Window};
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 use tidewire_store::rollups::{Coverage, Ranges};
 
@@ -22,9 +22,14 @@ use super::choice::{add_clean, coverage, expired_until, for_expired};
 use super::shape::{RollupQuery, inline_common};
 use super::{union, warnings};
 use crate::source::{Catalog, IndexFilter, TableSource};
+use crate::sql::asof;
 use crate::sql::series::{
     ExpiredRows, RollupPart, Share, looks_for_expired, looks_outside, source_of,
 };
+
+/// The window functions that read only the neighbours of a row, or serve to pick the newest rows.
+const OF_NEAR_ROWS: [&str; 8] =
+    ["lag", "lead", "last_value", "row_number", "locf", "interpolate", "delta", "rate"];
 
 /// The optimiser rule, for aggregates that group by time windows and tags.
 pub(crate) struct UseRollups(pub Arc<Catalog>);
@@ -47,8 +52,22 @@ impl OptimizerRule for UseRollups {
     fn rewrite(
         &self,
         plan: LogicalPlan,
-        _: &dyn OptimizerConfig,
+        config: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
+        if let LogicalPlan::Window(window) = &plan
+            && looks_far_back(window)
+        {
+            self.warn_of_expired(&window.input, config)?;
+        }
+        // Whether a row exists depends on the expired ones too.
+        if let LogicalPlan::Join(join) = &plan
+            && matches!(
+                join.join_type,
+                JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark
+            )
+        {
+            self.warn_of_expired(&join.right, config)?;
+        }
         let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
 
         // Such an aggregate looks for the raw rows around a range, which no rollup is to replace.
@@ -62,7 +81,7 @@ impl OptimizerRule for UseRollups {
             Some(rewritten) => Transformed::yes(rewritten),
             None if looks_for_expired(aggregate) => Transformed::no(plan),
             None => {
-                self.warn_of_expired(aggregate)?;
+                self.warn_of_expired(&aggregate.input, config)?;
                 Transformed::no(plan)
             }
         })
@@ -191,27 +210,45 @@ impl UseRollups {
         coverage(table, self.catalog()).map_err(|error| DataFusionError::External(Box::new(error)))
     }
 
-    /// Warns if rows have expired and no rollup can replace them.
-    fn warn_of_expired(&self, aggregate: &Aggregate) -> Result<()> {
-        let Some(scan) = scan_below(&aggregate.input) else { return Ok(()) };
-        let Some(source) = source_of(scan) else { return Ok(()) };
-        let times = IndexFilter::all_exact(&scan.filters).times();
-        if let Some(end) = self.end(&source, &scan.filters, &times)? {
-            self.warn_of_missing(end);
+    /// Warns if some of the `rows` have expired, and no rollup has taken their place.
+    fn warn_of_expired(&self, rows: &LogicalPlan, config: &dyn OptimizerConfig) -> Result<()> {
+        for scan in scans_below(rows) {
+            // Its other side has no range, but only the rows near those of this side can match.
+            if let Some(left) = asof::left_rows(scan, config)? {
+                self.warn_of_expired(&left, config)?;
+            }
+            let Some(source) = source_of(scan) else { continue };
+            let times = IndexFilter::all_exact(&scan.filters).times();
+            if let Some(end) = self.end(&source, &scan.filters, &times)? {
+                self.warn_of_missing(end);
+            }
         }
         Ok(())
     }
 }
 
-/// The scan below an aggregate.
-fn scan_below(mut plan: &LogicalPlan) -> Option<&TableScan> {
-    loop {
-        plan = match plan {
-            LogicalPlan::TableScan(scan) => return Some(scan),
-            LogicalPlan::SubqueryAlias(alias) => &alias.input,
-            LogicalPlan::Filter(filter) => &filter.input,
-            LogicalPlan::Projection(columns) => &columns.input,
-            _ => return None,
-        };
+/// The scans whose expired rows would have been among `rows`.
+fn scans_below(rows: &LogicalPlan) -> Vec<&TableScan> {
+    let mut scans = Vec::new();
+    let mut pending = vec![rows];
+    while let Some(plan) = pending.pop() {
+        match plan {
+            LogicalPlan::TableScan(scan) => scans.push(scan),
+            // These have warned for themselves. An extension is the sweep of a total.
+            LogicalPlan::Aggregate(_) | LogicalPlan::Extension(_) => {}
+            LogicalPlan::Union(branches) if union::has_partials(branches) => {}
+            // This asks for a few rows, which are mostly the newest.
+            LogicalPlan::Sort(Sort { fetch: Some(_), .. }) => {}
+            other => pending.extend(other.inputs()),
+        }
     }
+    scans
+}
+
+/// Whether a result depends on more than the neighbours of its row, as a running sum does.
+fn looks_far_back(window: &Window) -> bool {
+    window.window_expr.iter().any(|expr| match expr.clone().unalias() {
+        Expr::WindowFunction(call) => !OF_NEAR_ROWS.contains(&call.fun.name()),
+        _ => false,
+    })
 }

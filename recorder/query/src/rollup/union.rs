@@ -18,7 +18,7 @@ use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::functions::datetime::date_bin;
 use datafusion::logical_expr::{
-    Expr, LogicalPlan, LogicalPlanBuilder, TableSource as PlanSource, cast, lit,
+    Expr, LogicalPlan, LogicalPlanBuilder, TableSource as PlanSource, Union, cast, lit,
 };
 use tidewire_store::rollups::Ranges;
 
@@ -28,6 +28,9 @@ use crate::source::{time_literal, time_type};
 use crate::sql::SourceProvider;
 use crate::sql::series::{Share, restore_key};
 use crate::sql::walk::WalkDyn;
+
+/// What the name of each partial's column begins with.
+const PARTIAL: &str = "rollup partial ";
 
 /// Builds the plan. At least one of the shares must have windows to read.
 pub(super) fn plan(query: &RollupQuery<'_>, shares: &[Share]) -> Result<LogicalPlan> {
@@ -132,7 +135,7 @@ impl UnionBranch<'_> {
         if let BranchInput::RemainingRows { every } = self.input {
             // These rows count at the start of their window.
             let every = ScalarValue::new_interval_mdn(0, 0, every);
-            time = date_bin().call(vec![lit(every), time]);
+            time = date_bin().call(vec![lit(every), time, lit(time_literal(0))]);
         }
 
         let mut keys = vec![time.alias("time")];
@@ -176,5 +179,10 @@ impl UnionBranch<'_> {
 
 /// The name of the union's column for a partial of the function with this index.
 fn partial_name(function: usize, partial: PartialAggregate) -> String {
-    format!("{} {function}", partial.name())
+    format!("{PARTIAL}{} {function}", partial.name())
+}
+
+/// Whether [`plan`] has built this union.
+pub(super) fn has_partials(union: &Union) -> bool {
+    union.schema.fields().iter().any(|field| field.name().starts_with(PARTIAL))
 }

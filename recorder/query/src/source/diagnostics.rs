@@ -17,6 +17,26 @@ use tidewire_table::TableError;
 use super::open_ends::OpenEnds;
 use crate::error::MissingData;
 
+/// What the rows of a total have shown to be wrong with the series that its plan assumed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SeriesFindings {
+    /// A field that was taken for the state of one source names which of several sources each row is
+    /// from.
+    pub fields_name_sources: bool,
+    /// Series that were taken for the versions or processes of one machine report at the same time.
+    pub sources_run_side_by_side: bool,
+}
+
+impl SeriesFindings {
+    pub fn union(self, other: Self) -> Self {
+        Self {
+            fields_name_sources: self.fields_name_sources || other.fields_name_sources,
+            sources_run_side_by_side: self.sources_run_side_by_side
+                || other.sources_run_side_by_side,
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Diagnostics {
     /// A message for each part of the data that was skipped.
@@ -26,7 +46,7 @@ pub(crate) struct Diagnostics {
     warnings: Mutex<BTreeSet<String>>,
     /// The readings without a successor, to which a continuous query has to come back.
     open_ends: Mutex<OpenEnds>,
-    has_interleaved_sources: AtomicBool,
+    findings: Mutex<SeriesFindings>,
     /// Whether damage fails the query.
     is_strict: bool,
     /// A file whose recorder or tier cannot be reached, and why. The query must be retried.
@@ -101,14 +121,13 @@ impl Diagnostics {
         lock(&self.warnings).iter().cloned().collect()
     }
 
-    /// Asks the engine to plan the query again. A total has taken a field for the state of one
-    /// source, but the field has turned out to name which of several sources each row is from.
-    pub(crate) fn report_interleaved_sources(&self) {
-        self.has_interleaved_sources.store(true, Ordering::Release);
+    /// Asks the engine to plan the query again, with what `record` adds to the findings.
+    pub(crate) fn report_finding(&self, record: impl FnOnce(&mut SeriesFindings)) {
+        record(&mut lock(&self.findings));
     }
 
-    pub(crate) fn has_interleaved_sources(&self) -> bool {
-        self.has_interleaved_sources.load(Ordering::Acquire)
+    pub(crate) fn findings(&self) -> SeriesFindings {
+        *lock(&self.findings)
     }
 
     pub(crate) fn open_ends(&self) -> MutexGuard<'_, OpenEnds> {

@@ -33,7 +33,7 @@ mod topic;
 pub(crate) use catalog::Catalog;
 pub(crate) use column::lists_from_json;
 pub(crate) use copies::IncomingMove;
-pub(crate) use diagnostics::Diagnostics;
+pub(crate) use diagnostics::{Diagnostics, SeriesFindings};
 pub(crate) use extent::Extent;
 pub(crate) use filter::{
     IndexFilter, ValueBound, depends_only_on, matching_rows, needs_outer_context,

@@ -21,6 +21,7 @@ use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 use tidewire_influxql::{Piece, SourceError, Table as SeriesReader, Take};
+use tidewire_store::machine::lasting_point;
 use tidewire_store::rollups::{Coverage, Windows};
 use tidewire_store::{Rollup, StoreError, TableName};
 
@@ -51,6 +52,12 @@ pub(crate) trait TableSource: Send + Sync {
     /// Whether that column is a tag or a key member, even one that cannot have [`ColumnRole::Key`].
     fn identifies_series(&self, column: usize) -> bool {
         self.role_at(column) == ColumnRole::Tag
+    }
+
+    /// Whether it is a topic whose collection points are the names of its writers, and not values
+    /// in its samples.
+    fn has_points_of_writers(&self) -> bool {
+        false
     }
 
     /// How much of a filter [`Self::scan`] applies.
@@ -136,6 +143,17 @@ impl dyn TableSource + '_ {
         let schema = self.scan_schema();
         let last = schema.fields().len().checked_sub(1)?;
         (self.role_at(last) == ColumnRole::Arrival).then(|| schema.field(last).name().clone())
+    }
+
+    /// The collection points that a writer would not have again after a restart, and the others.
+    /// Both are empty unless the points are those of writers.
+    pub fn passing_and_lasting_points(&self) -> Result<(Vec<String>, Vec<String>), StoreError> {
+        if !self.has_points_of_writers() {
+            return Ok(Default::default());
+        }
+        let points = self.summary()?.points.unwrap_or_default();
+        let points = points.split_whitespace().map(str::to_owned);
+        Ok(points.partition(|point| lasting_point(point) != *point))
     }
 
     /// The names of the columns with this role.

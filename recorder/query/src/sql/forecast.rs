@@ -131,20 +131,21 @@ struct RowForecast {
     value: f64,
     /// The distance to each end of the prediction interval, if that is known.
     half_width: Option<f64>,
-    /// The interval does not reach below this.
+    /// The interval stays between these.
     floor: f64,
+    ceiling: f64,
 }
 
 impl RowForecast {
-    fn new((value, half_width): (f64, Option<f64>), floor: f64) -> Self {
-        Self { value, half_width, floor }
+    fn new((value, half_width): (f64, Option<f64>), floor: f64, ceiling: f64) -> Self {
+        Self { value, half_width, floor, ceiling }
     }
 
     fn output(self, output: ForecastOutput) -> Option<f64> {
         match output {
             ForecastOutput::Value => Some(self.value),
             ForecastOutput::Low => Some(self.floor.max(self.value - self.half_width?)),
-            ForecastOutput::High => Some(self.value + self.half_width?),
+            ForecastOutput::High => Some(self.ceiling.min(self.value + self.half_width?)),
         }
     }
 }
@@ -155,7 +156,11 @@ fn forecast_by_row(options: ForecastOptions, values: &[f64]) -> Vec<Option<RowFo
     for (value, forecast) in values.iter().zip(&mut forecasts) {
         forecaster.push(*value);
         if !forecaster.is_empty() {
-            *forecast = Some(RowForecast::new(forecaster.farthest(), forecaster.floor()));
+            *forecast = Some(RowForecast::new(
+                forecaster.farthest(),
+                forecaster.floor(),
+                forecaster.ceiling(),
+            ));
         }
     }
     forecasts
@@ -185,8 +190,9 @@ fn forecast_by_time(
     let mut forecasts = vec![None; values.len()];
     for (time, row) in rows {
         forecaster.push(time, values[row]);
-        forecasts[row] =
-            forecaster.farthest().map(|last_step| RowForecast::new(last_step, forecaster.floor()));
+        forecasts[row] = forecaster
+            .farthest()
+            .map(|last_step| RowForecast::new(last_step, forecaster.floor(), forecaster.ceiling()));
     }
     Ok(forecasts)
 }

@@ -5,8 +5,8 @@ use datafusion::execution::registry::FunctionRegistry;
 
 use super::session_window::{self, SESSION};
 use super::{
-    aggregates, anomaly, asof, events, forecast, frames, hop, lists, robot, series, signs,
-    temporal, workarounds,
+    aggregates, anomaly, asof, events, everyday, forecast, frames, hop, lists, robot, series,
+    signs, temporal, workarounds,
 };
 
 /// Our window functions besides those of [`series`]. They go from row to row, so they need
@@ -25,6 +25,7 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     aggregates::register(registry)?;
     frames::register(registry)?;
     signs::register(registry)?;
+    everyday::register(registry)?;
     temporal::register(registry)?;
     workarounds::types::register(registry)?;
     hop::register(registry)?;

@@ -26,7 +26,8 @@ use crate::source::TableSource;
 pub(super) type Companion = fn(&dyn TableSource, &Field) -> Option<String>;
 
 /// Builds a companion as an expression on the rows of a table, given the name of its scan.
-pub(super) type Computation = fn(&dyn TableSource, &TableReference) -> Expr;
+pub(super) type Computation<'a> =
+    &'a dyn Fn(&(dyn TableSource + 'static), &TableReference) -> Result<Expr>;
 
 /// Widens the input of one operator.
 pub(super) struct HiddenColumns<'a> {
@@ -41,7 +42,7 @@ pub(super) struct HiddenColumns<'a> {
     /// Set if a companion belongs to the row, and so also to what is computed from its column.
     follows_expressions: bool,
     /// If set, companions are computed above the scan, and `companion` is not used.
-    computation: Option<Computation>,
+    computation: Option<Computation<'a>>,
 }
 
 /// A plan that has been widened by a companion.
@@ -84,7 +85,7 @@ impl<'a> HiddenColumns<'a> {
     /// Like [`Self::new`], but the companion of every column is computed from its row.
     pub fn computed(
         input: &LogicalPlan,
-        computation: Computation,
+        computation: Computation<'a>,
         names: (&'static str, &'a mut usize),
     ) -> Self {
         Self {
@@ -206,7 +207,7 @@ impl<'a> HiddenColumns<'a> {
 
         if let Some(compute) = self.computation {
             let name = self.next_name();
-            let companion = compute(&*provider.table, &scan.table_name);
+            let companion = compute(&*provider.table, &scan.table_name)?;
             let outputs = schema.columns().into_iter().map(Expr::from).collect();
             let input = LogicalPlan::TableScan(scan.clone());
             return Widened::by_projection(input, outputs, companion, name).map(Some);

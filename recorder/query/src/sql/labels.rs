@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use datafusion::common::DFSchema;
 
+use super::error::debug_text::with_plain_intervals;
 use crate::source::TableSource;
 
 /// User-facing column names: `avg(x)` for the planner's `avg(plant/vibration.x)`. Only ambiguous
@@ -66,7 +67,8 @@ fn stored_columns(tables: &[Arc<dyn TableSource>]) -> HashSet<String> {
 /// `round(x,2)`.
 pub(super) fn without_literal_types(name: &str) -> String {
     let mut shortened = String::with_capacity(name.len());
-    let mut rest = name;
+    let name = with_plain_intervals(name);
+    let mut rest = name.as_str();
     while let Some((start, wrapper)) = first_literal(rest) {
         let content = &rest[start + wrapper.len()..];
         let Some(end) = closing_bracket(content) else {

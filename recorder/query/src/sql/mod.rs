@@ -22,6 +22,7 @@ mod buffer;
 pub(crate) mod decimals;
 mod error;
 pub(crate) mod events;
+mod everyday;
 mod forecast;
 mod frames;
 mod functions;

@@ -6,14 +6,19 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Expr, Function, Ident, Query, SelectFlavor, SelectItem, SetExpr, Statement, TableFactor,
-    TableWithJoins, VisitorMut, WildcardAdditionalOptions, WindowSpec, WindowType,
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Query, SelectFlavor,
+    SelectItem, SetExpr, Statement, TableFactor, TableWithJoins, VisitorMut,
+    WildcardAdditionalOptions, WindowSpec, WindowType,
 };
 
 use super::walk;
 use crate::error::QueryError;
 use crate::sql::series::FILL_FUNCTIONS;
 use crate::sql::{lists, macros, syntax};
+
+/// The functions that take `IGNORE NULLS`.
+const PICK_A_VALUE: [&str; 7] =
+    ["first", "last", "first_value", "last_value", "nth_value", "lag", "lead"];
 
 /// Rewrites a statement in place. Fails for an `ASOF JOIN` without a valid condition, and for a
 /// wrong call of a macro.
@@ -46,6 +51,7 @@ impl VisitorMut for SyntaxRewriter {
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<RewriteError> {
         if let Expr::Function(call) = expr {
+            reclaim_null_treatment(call);
             match macros::expand(call) {
                 Ok(Some(expanded)) => *expr = expanded,
                 Ok(None) => {}
@@ -65,6 +71,26 @@ impl VisitorMut for SyntaxRewriter {
             }));
         }
         ControlFlow::Continue(())
+    }
+}
+
+/// The parser takes the clause in `last_value(abs(x) IGNORE NULLS)` for one of `abs`.
+fn reclaim_null_treatment(call: &mut Function) {
+    if call.null_treatment.is_some() || macros::name_among(call, &PICK_A_VALUE).is_none() {
+        return;
+    }
+    let FunctionArguments::List(list) = &mut call.args else { return };
+    let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(argument))) = list.args.last_mut() else {
+        return;
+    };
+    let mut last = argument;
+    while let Expr::BinaryOp { right: operand, .. } | Expr::UnaryOp { expr: operand, .. } = last {
+        last = operand;
+    }
+    if let Expr::Function(inner) = last
+        && macros::name_among(inner, &PICK_A_VALUE).is_none()
+    {
+        call.null_treatment = inner.null_treatment.take();
     }
 }
 

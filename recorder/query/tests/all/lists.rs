@@ -536,3 +536,23 @@ fn angles_are_those_of_the_rotation() {
 
     assert_eq!(rows(&engine, "SELECT yaw(0, 0, 0, 0), yaw(NULL, 0, 0, 1)"), json!([[null, null]]));
 }
+
+#[test]
+fn a_sequence_is_a_list_for_length_left_joins_and_totals() {
+    let (dir, _store) = robot();
+    let engine = Engine::open(dir.path()).unwrap();
+
+    let lengths = "SELECT DISTINCT length(position) FROM joints ORDER BY 1";
+    assert_eq!(rows(&engine, lengths), json!([[0], [1], [2], [3]]));
+    let greatest = run_sql(&engine, "SELECT max(position) FROM joints");
+    assert!(greatest.notes()[0].contains("max(array_max(position))"), "{:?}", greatest.notes());
+
+    // A quarter of the samples has no joints.
+    let joined = "SELECT count(*), count(p) FROM joints LEFT JOIN unnest(position) AS p ON true";
+    assert_eq!(rows(&engine, joined), json!([[525, 450]]));
+
+    let ahead = "SELECT t.child_frame_id, \
+                 round(time_in_state(t.transform.translation.x > 0, INTERVAL '1 millisecond')) \
+                 FROM \"rt/tf\", unnest(transforms) AS t GROUP BY 1 ORDER BY 1";
+    assert_eq!(rows(&engine, ahead), json!([["arm", 298.0], ["hand", 0.0]]));
+}

@@ -8,6 +8,7 @@ mod conformance;
 mod continuous;
 mod distributed;
 mod errors;
+mod everyday;
 mod fields;
 mod fixed;
 mod float_order;

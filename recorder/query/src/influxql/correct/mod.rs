@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use tidewire_influxql::statement::{Alteration, Delete, Expr, Measurement, Statement, Which};
 use tidewire_influxql::{FieldType, Options, QueryError};
 use tidewire_line::quality::{BAD_SUFFIX, QUALITY_SUFFIX};
-use tidewire_store::DATABASE;
 use tidewire_store::correction::{Action, Correction};
+use tidewire_store::{DATABASE, Kind};
 
 use crate::source::{Catalog, TableSource};
 use condition::selection;
@@ -116,6 +116,20 @@ impl Corrector<'_> {
                 }
                 Ok(Some(Action::RenameTable { to: to.clone() }))
             }
+            Alteration::ChangeType { name, to } => self.change_type(target, name, *to).map(Some),
+            Alteration::MergeColumn { from, into } => {
+                self.merge_field(target, from, into).map(Some)
+            }
+            // This changes only the table's description.
+            Alteration::SetMachine(columns) => {
+                let is_column = |name: &&String| {
+                    target.tags.contains(*name) || target.fields.contains_key(*name)
+                };
+                match columns.iter().flatten().find(|name| !is_column(name)) {
+                    Some(unknown) => Err(target.unknown_name("column", unknown)),
+                    None => Ok(None),
+                }
+            }
             _ => Err(QueryError::new("this ALTER TABLE is not supported", "use DROP or RENAME")),
         }
     }
@@ -165,6 +179,42 @@ impl Corrector<'_> {
         Ok(Action::RenameField { from: from.to_owned(), to: to.to_owned(), suffixes })
     }
 
+    /// The values of other types that were written to the field are converted with it.
+    fn change_type(
+        &self,
+        target: &CorrectionTarget,
+        name: &str,
+        to: FieldType,
+    ) -> Result<Action, QueryError> {
+        self.require_field(target, name)?;
+        require_plain_name(target, name)?;
+        let mut from = vec![name.to_owned()];
+        from.extend(TYPE_SUFFIXES.map(|suffix| format!("{name}{suffix}")));
+        from.retain(|field| target.fields.contains_key(field));
+        Ok(Action::ConvertFields { from, into: name.to_owned(), kind: stored_kind(to) })
+    }
+
+    fn merge_field(
+        &self,
+        target: &CorrectionTarget,
+        from: &str,
+        into: &str,
+    ) -> Result<Action, QueryError> {
+        self.require_field(target, from)?;
+        self.require_field(target, into)?;
+        require_plain_name(target, into)?;
+        if from == into {
+            return Err(QueryError::new("a field cannot be merged into itself", "name two fields"));
+        }
+
+        // As in a write, a float widens a field of whole numbers.
+        let kind = match [from, into].map(|name| stored_kind(target.fields[name])) {
+            [Kind::Float, into] if into.is_number() => Kind::Float,
+            [_, into] => into,
+        };
+        Ok(Action::ConvertFields { from: vec![from.to_owned()], into: into.to_owned(), kind })
+    }
+
     /// Fails unless `name` is a field that can be dropped or renamed.
     fn require_field(&self, target: &CorrectionTarget, name: &str) -> Result<(), QueryError> {
         if !target.fields.contains_key(name) {
@@ -172,7 +222,9 @@ impl Corrector<'_> {
                 return Err(target.unknown_name("field", name));
             }
             return Err(QueryError::new(
-                format!("`{name}` is a tag, and only fields can be dropped or renamed"),
+                format!(
+                    "`{name}` is a tag, and only fields can be dropped or renamed, or change their type"
+                ),
                 "change or empty its values with UPDATE",
             ));
         }
@@ -218,6 +270,28 @@ fn delete_rows(
     }
     let rows = selection(target, Some(condition), now)?;
     target.correction(Action::DeleteRows(rows)).map(Some)
+}
+
+/// Fails for a name such as `level_string`, which shows the values of another type in `level`.
+fn require_plain_name(target: &CorrectionTarget, name: &str) -> Result<(), QueryError> {
+    let mut plain_names = TYPE_SUFFIXES.iter().filter_map(|suffix| name.strip_suffix(suffix));
+    match plain_names.find(|plain| target.fields.contains_key(*plain)) {
+        Some(plain) => Err(QueryError::new(
+            format!("`{name}` shows the values of another type in `{plain}`"),
+            format!("change the type of `{plain}`, which converts both"),
+        )),
+        None => Ok(()),
+    }
+}
+
+fn stored_kind(field_type: FieldType) -> Kind {
+    match field_type {
+        FieldType::Float => Kind::Float,
+        FieldType::Integer => Kind::Integer,
+        FieldType::Unsigned => Kind::Unsigned,
+        FieldType::String => Kind::Text,
+        FieldType::Boolean => Kind::Boolean,
+    }
 }
 
 fn require_valid_name(name: &str) -> Result<(), QueryError> {

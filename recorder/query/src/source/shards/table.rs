@@ -249,6 +249,10 @@ impl TableSource for ShardedSource {
         }
     }
 
+    fn has_points_of_writers(&self) -> bool {
+        matches!(&self.merged().layout, ShardedLayout::Topic(layout) if !layout.has_point_in_key())
+    }
+
     fn identifies_series(&self, column: usize) -> bool {
         match &self.merged().layout {
             ShardedLayout::Rows(_, layout) => layout.role(column) == ColumnRole::Tag,

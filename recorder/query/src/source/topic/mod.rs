@@ -119,6 +119,10 @@ impl TableSource for TopicSource {
         self.context().layout.identifies_series(column)
     }
 
+    fn has_points_of_writers(&self) -> bool {
+        !self.context().layout.has_point_in_key()
+    }
+
     fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown {
         push_down(&self.context().layout, filter)
     }

@@ -125,6 +125,11 @@ impl TopicSchema {
         }
     }
 
+    /// Whether the samples name their collection point themselves, in a key member.
+    pub(crate) fn has_point_in_key(&self) -> bool {
+        self.values.iter().any(|column| column.name == "point" && column.key)
+    }
+
     /// The columns of [`ColumnRole::Key`].
     pub(crate) fn key_columns(&self) -> Vec<usize> {
         (0..self.sources.len()).filter(|column| self.role(*column) == ColumnRole::Key).collect()

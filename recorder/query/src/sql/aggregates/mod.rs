@@ -1,6 +1,6 @@
 //! The arithmetic of aggregates, which groups, window frames and lists share.
 //!
-//! Sums and statistics keep a [`Summary`] of fixed size that can be merged (`sums`, `moments`),
+//! Sums and statistics keep a [`Summary`] of fixed size that can be merged (`sums`, `moments`, `shape`),
 //! also over a moving range of rows (`sliding`). Percentiles and the mode need the values
 //! themselves in order (`ordered_set`, `quantile`, `keys`).
 
@@ -8,6 +8,7 @@ mod keys;
 mod moments;
 mod ordered_set;
 mod quantile;
+mod shape;
 mod sliding;
 mod summary;
 mod sums;
@@ -30,5 +31,6 @@ pub(super) use sums::{Count, FloatSum, FloatTotal, IntegerTotal};
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     let variance = AggregateUDF::clone(&*registry.udaf("var")?).with_aliases(["variance"]);
     registry.register_udaf(Arc::new(variance))?;
+    shape::register(registry)?;
     ordered_set::register(registry)
 }

@@ -31,6 +31,7 @@ use mark::has_mark;
 pub(crate) use mark::{ASOF, USAGE, register};
 use rule::MatchRule;
 use table::AsOfTable;
+pub(crate) use table::left_rows;
 
 use crate::sql::events;
 use crate::sql::walk::transform_down_with_subqueries;

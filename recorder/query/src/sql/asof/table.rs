@@ -10,13 +10,17 @@ use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, Result, ScalarValue, internal_err, plan_err};
+use datafusion::datasource::source_as_provider;
 use datafusion::execution::{SessionState, SessionStateBuilder};
 use datafusion::logical_expr::binary::comparison_coercion;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator,
-    TableProviderFilterPushDown, TableType, binary_expr, cast, lit,
+    TableProviderFilterPushDown, TableScan, TableType, binary_expr, cast, lit,
 };
+use datafusion::optimizer::push_down_filter::PushDownFilter;
+use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
+use datafusion::optimizer::{Optimizer, OptimizerConfig};
 use datafusion::physical_plan::ExecutionPlan;
 use futures::future::BoxFuture;
 
@@ -60,6 +64,27 @@ fn without_physical_rules(session: &dyn Session) -> Result<SessionState> {
     };
     let builder = SessionStateBuilder::new_from_existing(state.clone());
     Ok(builder.with_physical_optimizer_rules(Vec::new()).build())
+}
+
+/// The rows that a scan reads of the left side, if it is one of an as-of join. Its filters are
+/// pushed down as far as they go.
+pub(crate) fn left_rows(
+    scan: &TableScan,
+    config: &dyn OptimizerConfig,
+) -> Result<Option<LogicalPlan>> {
+    let Ok(provider) = source_as_provider(&scan.source) else { return Ok(None) };
+    let Some(join) = provider.downcast_ref::<AsOfTable>() else { return Ok(None) };
+    let mut rows = LogicalPlanBuilder::from(join.left.clone());
+    if let Some(filter) =
+        conjunction(scan.filters.iter().filter_map(|filter| join.left_filter(filter)))
+    {
+        rows = rows.filter(filter)?;
+    }
+    let optimizer = Optimizer::with_rules(vec![
+        Arc::new(SimplifyExpressions::new()),
+        Arc::new(PushDownFilter::new()),
+    ]);
+    optimizer.optimize(rows.build()?, config, |_, _| {}).map(Some)
 }
 
 impl TableProvider for AsOfTable {

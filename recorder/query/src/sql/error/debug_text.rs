@@ -2,6 +2,8 @@
 //!
 //! For example, `cannot use Column(Column { name: "x" }) here` becomes `cannot use … here`.
 
+use crate::sql::SECOND;
+
 /// Replaces each struct, with the variants and lists around it, by an ellipsis. Options lose their
 /// `Some`.
 pub(super) fn remove(message: &str) -> String {
@@ -21,18 +23,35 @@ pub(super) fn remove(message: &str) -> String {
 
 /// Writes intervals as in SQL. DataFusion displays `INTERVAL '1 days'` as
 /// `IntervalMonthDayNano("IntervalMonthDayNano { months: 0, days: 1, nanoseconds: 0 }")`.
-fn with_plain_intervals(message: &str) -> String {
+pub(in crate::sql) fn with_plain_intervals(message: &str) -> String {
     let mut pieces = message.split("IntervalMonthDayNano(\"IntervalMonthDayNano { ");
     let mut kept = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
         let (fields, rest) = piece.split_once(" }\")").unwrap_or(("", piece));
         let parts = fields.split(", ").filter_map(|field| field.split_once(": "));
         let parts = parts.filter(|(_, count)| *count != "0");
-        let parts: Vec<String> = parts.map(|(unit, count)| format!("{count} {unit}")).collect();
+        let parts: Vec<String> = parts.map(|(unit, count)| in_largest_unit(count, unit)).collect();
         let length = if parts.is_empty() { "0".to_owned() } else { parts.join(" ") };
         kept.push_str(&format!("INTERVAL '{length}'{rest}"));
     }
     kept
+}
+
+fn in_largest_unit(count: &str, unit: &str) -> String {
+    const UNITS: [(&str, i64); 5] = [
+        ("hours", 3600 * SECOND),
+        ("minutes", 60 * SECOND),
+        ("seconds", SECOND),
+        ("milliseconds", 1_000_000),
+        ("microseconds", 1000),
+    ];
+    if unit == "nanoseconds"
+        && let Ok(nanoseconds) = count.parse::<i64>()
+        && let Some((unit, length)) = UNITS.iter().find(|(_, length)| nanoseconds % length == 0)
+    {
+        return format!("{} {unit}", nanoseconds / length);
+    }
+    format!("{count} {unit}")
 }
 
 fn is_word_character(character: char) -> bool {

@@ -4,7 +4,7 @@
 //! `External`, get their type back. Syntax errors get a position, and unknown columns a suggestion.
 //! `wording` rewrites the text of the rest.
 
-mod debug_text;
+pub(super) mod debug_text;
 mod wording;
 
 use std::error::Error;

@@ -22,7 +22,7 @@ use crate::sql::robot::LOOKUP;
 
 /// The positions of list arguments, each with the names of the functions that have them there.
 /// Other arguments may well be text.
-const FUNCTIONS: [(Range<usize>, &str); 5] = [
+const FUNCTIONS: [(Range<usize>, &str); 6] = [
     (
         0..1,
         "array_any_value array_append array_compact array_dims array_distinct array_element array_has array_length array_max \
@@ -31,6 +31,7 @@ const FUNCTIONS: [(Range<usize>, &str); 5] = [
          array_sort array_to_string array_avg array_sum cardinality empty flatten",
     ),
     (1..2, "array_prepend"),
+    (0..1, super::padded::NAME),
     (0..2, LOOKUP),
     // This converts no argument, but its result has to count from 0 if its arguments do.
     (0..0, "coalesce"),

@@ -6,13 +6,14 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, Expr, FunctionArg, FunctionArgExpr, Ident, JoinConstraint, JoinOperator, Query,
-    SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins,
+    AccessExpr, Expr, FunctionArg, FunctionArgExpr, Ident, Join, JoinConstraint, JoinOperator,
+    Query, SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins, Value,
 };
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 
-use crate::sql::syntax::nodes::call;
+use super::padded;
+use crate::sql::syntax::nodes::{call, literal, take};
 use crate::sql::walk::{visit_expressions, visit_expressions_mut};
 
 /// The names in `unnest(list) AS table(column)`. After the rewrite, that table no longer exists.
@@ -38,9 +39,9 @@ pub(crate) fn lateral_unnest(query: &mut Query) {
             && absorb(&mut last.relation, &next.relation, &mut renamed)
         {
             last.joins = next.joins;
-            absorb_cross_joins(last, &mut renamed);
+            absorb_joins(last, &mut renamed);
         } else {
-            absorb_cross_joins(&mut next, &mut renamed);
+            absorb_joins(&mut next, &mut renamed);
             from.push(next);
         }
     }
@@ -54,14 +55,41 @@ pub(crate) fn lateral_unnest(query: &mut Query) {
     }
 }
 
-/// Absorbs each `CROSS JOIN unnest(…)` that directly follows a table.
-fn absorb_cross_joins(table: &mut TableWithJoins, renamed: &mut Vec<UnnestedColumn>) {
+/// Absorbs each join with `unnest(…)` that directly follows a table, and has no real condition.
+fn absorb_joins(table: &mut TableWithJoins, renamed: &mut Vec<UnnestedColumn>) {
     while let Some(join) = table.joins.first()
-        && join.join_operator == JoinOperator::CrossJoin(JoinConstraint::None)
-        && absorb(&mut table.relation, &join.relation, renamed)
+        && let Some(unnest) = as_cross_join(join)
+        && absorb(&mut table.relation, &unnest, renamed)
     {
         table.joins.remove(0);
     }
+}
+
+/// The `unnest` with which a cross join gives the same rows as this join.
+fn as_cross_join(join: &Join) -> Option<TableFactor> {
+    use JoinOperator::{CrossJoin, Inner, Left, LeftOuter};
+    if !matches!(join.relation, TableFactor::UNNEST { .. }) {
+        return None;
+    }
+    let mut unnest = join.relation.clone();
+    let constraint = match (&join.join_operator, &mut unnest) {
+        (CrossJoin(constraint) | Inner(constraint) | JoinOperator::Join(constraint), _) => {
+            constraint
+        }
+        (Left(constraint) | LeftOuter(constraint), TableFactor::UNNEST { array_exprs, .. }) => {
+            for list in array_exprs {
+                *list = Expr::Function(call(padded::NAME, [take(list)]));
+            }
+            constraint
+        }
+        _ => return None,
+    };
+    let always_holds = match constraint {
+        JoinConstraint::None => true,
+        JoinConstraint::On(condition) => literal(condition) == Some(&Value::Boolean(true)),
+        _ => false,
+    };
+    always_holds.then_some(unnest)
 }
 
 /// `LATERAL unnest(list)` means `unnest(list)`, but the parser takes it for the call of a table

@@ -8,9 +8,11 @@
 //! count from 1. The Arrow type of a list tells which kind it is.
 
 mod access;
+mod as_text;
 mod builtin;
 mod convert;
 mod lateral;
+mod padded;
 mod pushdown;
 mod syntax;
 mod totals;
@@ -21,6 +23,7 @@ use datafusion::common::Result;
 use datafusion::execution::registry::FunctionRegistry;
 
 pub(crate) use access::ListAccess;
+pub(crate) use as_text::note_on_order;
 pub(crate) use builtin::original;
 pub(crate) use convert::TO_LIST;
 use convert::as_list;
@@ -31,6 +34,7 @@ pub(crate) use syntax::{wants_lists, wrap_operands};
 /// Registers the functions that plans may have.
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     totals::register(registry)?;
+    registry.register_udf(Arc::new(padded::PADDED.function()))?;
     registry.register_udf(convert::to_list())?;
     registry.register_udf(access::element()).map(drop)
 }

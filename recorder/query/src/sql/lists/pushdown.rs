@@ -11,6 +11,7 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Projection};
 
 use super::as_list;
+use super::as_text::count_elements;
 use super::builtin::ListFunction;
 use super::convert::{IF_SEQUENCE, TO_LIST};
 use crate::source::TableSource;
@@ -47,6 +48,9 @@ fn expand(node: LogicalPlan) -> Result<LogicalPlan> {
         let Expr::ScalarFunction(mut call) = expr else { return Ok(Transformed::no(expr)) };
         if let Some(function) = call.func.inner().downcast_ref::<ListFunction>() {
             return function.expand(call.args, &schema).map(Transformed::yes);
+        }
+        if let Some(count) = count_elements(&call, &schema) {
+            return Ok(Transformed::yes(count));
         }
         Ok(match call.name() {
             IF_SEQUENCE => {

@@ -15,12 +15,14 @@ use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::expr_rewriter::FunctionRewrite;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-    Volatility,
+    Volatility, lit,
 };
 use jiff::tz::TimeZone;
 use tidewire_influxql::calendar::{Buckets, Length, to_local};
 
-use crate::sql::{length, zone};
+use crate::sql::temporal::literals::{parse_interval, text_of};
+use crate::sql::temporal::span::DAY;
+use crate::sql::{interval, length, zone};
 
 /// The bucket function that, as a key of GROUP BY, also asks for the empty buckets.
 pub(crate) const GAPFILL: &str = "time_bucket_gapfill";
@@ -31,6 +33,9 @@ pub(crate) const WALL_CLOCK: &str = "date_bin_wallclock";
 /// The most empty buckets that a query may add.
 pub(super) const MAX_EMPTY_BUCKETS: i64 = 1_000_000;
 
+/// 1970 began on a Thursday.
+const FIRST_MONDAY: i64 = 4 * DAY;
+
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     let bin = datafusion::functions::datetime::date_bin();
     registry.register_udf(Arc::new(bin.as_ref().clone().with_aliases(["time_bucket"])))?;
@@ -40,7 +45,7 @@ pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
 }
 
 /// The buckets that a call of the function `name` describes, in the zone of `time_type`. Without an
-/// origin, one begins at local midnight of 1970-01-01.
+/// origin, one begins at local midnight of 1970-01-01, or of the Monday after it if they are weeks.
 pub(crate) fn buckets(
     name: &str,
     stride: &ScalarValue,
@@ -53,6 +58,7 @@ pub(crate) fn buckets(
         _ => TimeZone::UTC,
     };
     let origin = match origin {
+        None if length(stride).is_some_and(is_whole_weeks) => FIRST_MONDAY,
         None => 0,
         Some(ScalarValue::TimestampNanosecond(Some(origin), _)) => to_local(&zone, *origin),
         Some(_) => return plan_err!("the origin of {name} must be a constant time"),
@@ -61,6 +67,27 @@ pub(crate) fn buckets(
         Some(length) => Ok(Buckets::new(length, origin, Some(zone))),
         None => stride_error(name),
     }
+}
+
+fn is_whole_weeks(length: i64) -> bool {
+    length % (7 * DAY) == 0
+}
+
+/// The origin that a call of `date_bin` needs so that its weeks begin on Monday.
+fn missing_origin(args: &[Expr], schema: &DFSchema) -> Option<Expr> {
+    let [stride, time] = args else { return None };
+    let length = match text_of(stride) {
+        Some(text) => length(&ScalarValue::IntervalMonthDayNano(parse_interval(text).ok())),
+        None => interval(stride),
+    };
+    if !length.is_some_and(is_whole_weeks) {
+        return None;
+    }
+    let zone = match time.get_type(schema).ok()? {
+        DataType::Timestamp(_, zone) => zone,
+        _ => None,
+    };
+    Some(lit(ScalarValue::TimestampNanosecond(Some(FIRST_MONDAY), zone)))
 }
 
 /// Returns `None` unless the stride is a positive interval, in either months or shorter units.
@@ -100,7 +127,7 @@ pub(super) fn constant(arg: &ColumnarValue) -> &ScalarValue {
 }
 
 /// Replaces `date_bin` by [`WALL_CLOCK`] for times outside UTC. DataFusion's function ignores the
-/// zone: its days begin at midnight in UTC.
+/// zone: its days begin at midnight in UTC. In UTC, it only needs an origin for weeks.
 #[derive(Debug)]
 struct UseWallClock;
 
@@ -124,6 +151,13 @@ impl FunctionRewrite for UseWallClock {
                 if call.name() == "date_bin" && call.args.get(1).is_some_and(is_local) =>
             {
                 Transformed::yes(BucketFunction::named(WALL_CLOCK).call(call.args))
+            }
+            Expr::ScalarFunction(mut call)
+                if call.name() == "date_bin"
+                    && let Some(origin) = missing_origin(&call.args, schema) =>
+            {
+                call.args.push(origin);
+                Transformed::yes(Expr::ScalarFunction(call))
             }
             other => Transformed::no(other),
         })

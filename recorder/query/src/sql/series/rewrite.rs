@@ -63,7 +63,10 @@ impl SeriesRewriter<'_> {
         let aggregate = with_last_values.as_ref().unwrap_or(original);
 
         let mut rows = match totals::rewrite(aggregate, fills_gaps, self.context)? {
-            Some(rows) => rows,
+            Some(rows) => {
+                self.context.has_totals.set(true);
+                rows
+            }
             None if last_before.is_none() && !fills_gaps => return Ok(None),
             None => LogicalPlan::Aggregate(aggregate.clone()),
         };

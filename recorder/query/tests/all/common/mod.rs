@@ -205,12 +205,23 @@ pub fn publish(
     ty: &TypeHandle,
     samples: impl IntoIterator<Item = (i64, Json)>,
 ) {
+    publish_from(store, "robot", topic, ty, samples);
+}
+
+/// Works like [`publish`], for a writer with this collection point.
+pub fn publish_from(
+    store: &Store,
+    point: &str,
+    topic: &str,
+    ty: &TypeHandle,
+    samples: impl IntoIterator<Item = (i64, Json)>,
+) {
     let meta = TopicMeta { descriptor: Some((**ty).clone()), ..TopicMeta::raw(topic, &ty.name) };
     let topic = store.register_topic(&meta).unwrap();
 
     for (time, json) in samples {
         let payload = encode(ty, &Value::from_json(ty, &json).unwrap(), Encoding::XCDR1).unwrap();
-        store.append(topic, &sample("robot", time, payload)).unwrap();
+        store.append(topic, &sample(point, time, payload)).unwrap();
     }
 }
 

@@ -34,12 +34,21 @@ impl Plant {
         field: &str,
         readings: impl IntoIterator<Item = (i64, Value<'v>)>,
     ) {
+        self.write_series(&[("id", id)], field, readings);
+    }
+
+    fn write_series<'v>(
+        &self,
+        tags: &[(&str, &str)],
+        field: &str,
+        readings: impl IntoIterator<Item = (i64, Value<'v>)>,
+    ) {
         let mut batch = self.store.batch();
         let rows = batch.rows(&TableName::new("plant"));
         for (second, value) in readings {
             let column = rows.column(field, value.kind());
             rows.set(column, value);
-            rows.end(rows.series([("id", id)]), NOON + second * SECOND);
+            rows.end(rows.series(tags.iter().copied()), NOON + second * SECOND);
         }
         self.store.write(batch).unwrap();
         self.store.sync().unwrap();
@@ -436,8 +445,123 @@ fn a_long_window_is_thinned_without_changing_its_totals() {
         (sql, &from_rows),
         ("SELECT length(trace_n) < 2000 FROM \"tidewire.rollup_12h.plant\"", "true"),
     ]);
-    assert_eq!(plant.notes(sql), "");
+    assert!(!plant.notes(sql).contains("estimates"));
     assert!(plant.notes("SELECT time_in_state(n > 5000) FROM plant").contains("estimates"));
+}
+
+#[test]
+fn each_guess_about_a_counter_has_a_note_with_its_time() {
+    let plant = Plant::new();
+    for (id, readings, growth, guess) in [
+        ("spike", &[800.0, 810.0, 9e6, 830.0, 840.0][..], "40", "far off its course"),
+        ("exchange", &[90_000.0, 90_010.0, 40_000.0, 40_010.0], "20", "exchanged"),
+        ("set back", &[90_000.0, 90_010.0, 85_000.0, 85_010.0], "20", "exchanged"),
+        ("flat", &[5000.0, 5000.0, 4000.0, 4000.0], "4000", "since a reset"),
+        ("decline", &[900.0, 900.0, 895.0, 890.0, 885.0, 880.0], "-5", "step by step"),
+        ("half", &[100.5, 101.5, 60.5, 61.5], "62.5", "since a reset"),
+        ("higher meter", &[80_000.0, 80_010.0, 130_000.0, 130_010.0], "50010", "far faster"),
+        ("leap", &[800.0, 810.0, 50_810.0, 50_820.0], "50020", "far faster"),
+        ("rollover", &[65_500.0, 65_530.0, 24.0, 54.0], "90", "overflow"),
+    ] {
+        plant.write_meter(id, readings);
+        let sql = format!("SELECT increase(kwh) FROM plant WHERE id = '{id}'");
+        plant.assert_results(&[(&sql, growth)]);
+        let notes = plant.notes(&sql);
+        assert!(notes.contains(guess) && notes.contains("at 2026-01-31T12:0"), "{id}: {notes}");
+    }
+
+    plant.write_meter("reset", &[800.0, 810.0, 4.0, 14.0]);
+    assert_eq!(plant.notes("SELECT increase(kwh) FROM plant WHERE id = 'reset'"), "");
+}
+
+/// A press that runs for 20 minutes, in which the value of a tag changes once.
+fn press_with_changing(tag: &str, second_begins_at: i64) -> Plant {
+    let plant = Plant::new();
+    for (value, start) in [("1", 0), ("2", second_begins_at)] {
+        let readings = (0..10).map(|minute| (start + minute * 60, Value::Boolean(true)));
+        plant.write_series(&[("id", "press"), (tag, value)], "running", readings);
+    }
+    plant
+}
+
+fn minutes_of_running(condition: &str) -> String {
+    format!(
+        "SELECT time_in_state(running, INTERVAL '1 minute') FROM plant \
+         WHERE time >= {} AND time < {} AND {condition}",
+        sql_time(0),
+        sql_time(1200)
+    )
+}
+
+#[test]
+fn a_series_ends_where_its_successor_begins() {
+    let plant = press_with_changing("firmware", 600);
+    plant.assert_results(&[
+        (&minutes_of_running("true"), "20"),
+        (&minutes_of_running("firmware = '1'"), "10"),
+    ]);
+    assert_eq!(plant.notes(&minutes_of_running("true")), "");
+}
+
+#[test]
+fn versions_that_report_side_by_side_are_two_machines() {
+    let plant = press_with_changing("firmware", 0);
+    plant.assert_results(&[(&minutes_of_running("true"), "40")]);
+    assert!(plant.notes(&minutes_of_running("true")).contains("side by side"));
+}
+
+#[test]
+fn series_that_take_turns_have_a_note_that_names_the_declaration() {
+    let notes = press_with_changing("recipe", 600).notes(&minutes_of_running("true"));
+    assert!(notes.contains(r#"ALTER TABLE "plant" SET MACHINE ("id")"#), "{notes}");
+    assert_eq!(press_with_changing("recipe", 0).notes(&minutes_of_running("true")), "");
+}
+
+#[test]
+fn two_tags_that_change_together_have_that_note_too() {
+    let plant = Plant::new();
+    for (address, start) in [("1", 0), ("2", 600)] {
+        let readings = (0..10).map(|minute| (start + minute * 60, Value::Boolean(true)));
+        plant.write_series(
+            &[("host", address), ("id", "press"), ("ip", address)],
+            "running",
+            readings,
+        );
+    }
+    let notes = plant.notes(&minutes_of_running("true"));
+    assert!(notes.contains(r#"SET MACHINE ("id")"#), "{notes}");
+}
+
+#[test]
+fn expired_rows_are_noticed_wherever_a_result_depends_on_them() {
+    let plant = Plant::two_meters();
+    roll_up(&plant.store, 600);
+    expire(&plant.store, 3600);
+
+    for sql in [
+        "SELECT sum(kwh) FROM plant JOIN (VALUES ('b')) AS chosen(id) USING (id)",
+        "SELECT sum(kwh) FROM plant WHERE id IN (SELECT 'b' FROM generate_series(1, 2))",
+        "SELECT sum(kwh) FROM (SELECT kwh FROM plant UNION ALL SELECT 1.0)",
+        "SELECT sum(a.kwh) FROM plant a ASOF JOIN plant b ON a.time >= b.time",
+        "SELECT 1 WHERE EXISTS (SELECT 1 FROM plant WHERE kwh < 800)",
+        "SELECT sum(kwh) OVER (ORDER BY time) FROM plant",
+        "SELECT sum(step) FROM (SELECT kwh - lag(kwh) OVER (ORDER BY time) AS step FROM plant)",
+    ] {
+        assert!(plant.notes(sql).contains("cannot answer this query"), "{sql}");
+    }
+    let recent = format!("time >= {}", sql_time(3600));
+    for sql in [
+        "SELECT sum(kwh) FROM plant".to_owned(),
+        format!(
+            "SELECT sum(a.kwh) FROM plant a ASOF JOIN plant b ON a.time >= b.time WHERE a.{recent}"
+        ),
+        "SELECT avg(kwh) FROM (SELECT kwh FROM plant ORDER BY time DESC LIMIT 3)".to_owned(),
+        format!(
+            "SELECT sum(kwh) FROM plant JOIN (VALUES ('b')) AS chosen(id) USING (id) WHERE {recent}"
+        ),
+    ] {
+        assert_eq!(plant.notes(&sql), "", "{sql}");
+    }
 }
 
 #[test]

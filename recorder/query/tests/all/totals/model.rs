@@ -120,7 +120,7 @@ impl Statement {
 
     pub fn sql(&self) -> String {
         let keys = self.keys.iter().map(|key| match key {
-            GroupKey::Machine => "point".to_owned(),
+            GroupKey::Machine => "machine".to_owned(),
             GroupKey::Line => "line".to_owned(),
             GroupKey::Product => "product".to_owned(),
             GroupKey::Bucket(length) => {

@@ -10,7 +10,8 @@
 //!
 //! `stream` drives the work: `merge` interleaves the rows of the range with those around it, `hold`
 //! fills each signal forward, `walk` passes the readings to a `track` for each total, and `ledger`
-//! divides what these find among the spans. This file has what the planner tells them.
+//! divides what these find among the spans. `interleaving`, `succession` and `turns` check whether
+//! the rows fit the planner's idea of a series. This file has what the planner tells them.
 
 mod expand;
 mod hold;
@@ -19,7 +20,9 @@ mod ledger;
 mod merge;
 mod operator;
 mod stream;
+mod succession;
 mod track;
+mod turns;
 mod walk;
 
 use std::ops::Range;
@@ -31,6 +34,7 @@ use datafusion::common::ScalarValue;
 pub(super) use expand::ExpandReadings;
 pub(crate) use operator::OperatorPlanner;
 pub(super) use operator::plan;
+pub(super) use turns::TurnWatch;
 
 use super::measure::Measure;
 use crate::source::Diagnostics;
@@ -109,6 +113,10 @@ pub(super) fn total_names(index: usize) -> [String; 3] {
 #[derive(Debug)]
 pub(super) struct Sweep {
     pub layout: ReadingLayout,
+    /// This is set if the sweep's series are machines, each of which may have several stored series.
+    pub sources: Option<SourceColumns>,
+    /// This is set if the user should hear of series that take turns.
+    pub turns: Option<TurnWatch>,
     /// Whether the rows of the range have arrival numbers. Otherwise that column is constant.
     pub has_arrivals: bool,
     /// For each context, the signals that it depends on.
@@ -126,6 +134,15 @@ pub(super) struct Sweep {
     /// this to evaluate that time again.
     pub reports_open_ends: bool,
     pub diagnostics: Arc<Diagnostics>,
+}
+
+/// The columns after those of the layout, which identify the stored series that a row is from.
+#[derive(Debug)]
+pub(super) struct SourceColumns {
+    pub positions: Range<usize>,
+    /// How often an earlier source may come back before the sources count as separate machines.
+    /// `None` if the table has declared its machines.
+    pub max_returns: Option<usize>,
 }
 
 #[derive(Debug)]

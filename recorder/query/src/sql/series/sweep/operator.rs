@@ -56,6 +56,9 @@ pub struct OperatorTask {
     /// The columns of the result.
     pub schema: SchemaRef,
     pub context: Arc<TaskContext>,
+    /// The number of this partition, and how many there are.
+    pub partition: usize,
+    pub partitions: usize,
 }
 
 /// The logical plan that applies an operator to `inputs`, of which there must be at least one.
@@ -256,8 +259,14 @@ impl ExecutionPlan for OperatorExec {
     ) -> Result<SendableRecordBatchStream> {
         let inputs = self.inputs.iter().map(|input| input.execute(partition, context.clone()));
         let inputs = inputs.collect::<Result<_>>()?;
-        let task =
-            OperatorTask { inputs, exprs: self.exprs.clone(), schema: self.schema(), context };
+        let task = OperatorTask {
+            inputs,
+            exprs: self.exprs.clone(),
+            schema: self.schema(),
+            context,
+            partition,
+            partitions: partition_count(&self.inputs),
+        };
         let batches = self.operator.clone().run(task);
         // Few rows can give many batches, between which the statement may be cancelled.
         Ok(make_cooperative(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches))))

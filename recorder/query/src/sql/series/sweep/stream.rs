@@ -18,6 +18,7 @@ use futures::{StreamExt, TryStreamExt};
 use super::hold::HeldRows;
 use super::merge::SortedMerge;
 use super::operator::{OperatorTask, ReadingOperator};
+use super::turns::Activity;
 use super::walk::{EvaluatedRows, Walk};
 use super::{SPAN_TIME, Sweep, context_name, total_names};
 use crate::source::time_type;
@@ -60,6 +61,16 @@ impl ReadingOperator for Sweep {
     }
 }
 
+impl Sweep {
+    fn report_turns(&self, partition: usize, partitions: usize, series: Vec<Activity>) {
+        if let Some(watch) = &self.turns
+            && let Some(note) = watch.finish(partition, partitions, series)
+        {
+            self.diagnostics.warn(note);
+        }
+    }
+}
+
 struct SpanStream {
     input: SortedMerge,
     /// What is computed for each row: the contexts, which the statement groups and filters by, and
@@ -70,15 +81,20 @@ struct SpanStream {
     walk: Walk,
     schema: SchemaRef,
     batch_rows: usize,
+    partition: usize,
+    partitions: usize,
     memory: MemoryReservation,
 }
 
 impl SpanStream {
     /// Reads the first batch. Returns `None` if there are no rows.
     async fn start(sweep: Arc<Sweep>, task: OperatorTask) -> Result<Option<Self>> {
-        let OperatorTask { inputs, mut exprs, schema, context } = task;
+        let OperatorTask { inputs, mut exprs, schema, context, partition, partitions } = task;
         let mut input = SortedMerge::new(inputs, sweep.layout.time() + 1);
-        let Some(first) = input.next_batch().await? else { return Ok(None) };
+        let Some(first) = input.next_batch().await? else {
+            sweep.report_turns(partition, partitions, Vec::new());
+            return Ok(None);
+        };
 
         // The remaining expressions are constant times, such as the bounds of the range. They need
         // a row, since one with a subquery arrives as a column.
@@ -93,6 +109,8 @@ impl SpanStream {
             walk: Walk::new(sweep, &constants)?,
             schema,
             batch_rows: context.session_config().batch_size(),
+            partition,
+            partitions,
             memory: MemoryConsumer::new("SweepSeries").register(context.memory_pool()),
         }))
     }
@@ -107,7 +125,8 @@ impl SpanStream {
                 *rows = EvaluatedRows::new(held, &self.exprs, &self.walk.sweep)?;
             } else {
                 self.rows = None;
-                self.walk.finish()?;
+                let series = self.walk.finish()?;
+                self.walk.sweep.report_turns(self.partition, self.partitions, series);
             }
             self.memory.try_resize(self.walk.ledger.bytes())?;
         }

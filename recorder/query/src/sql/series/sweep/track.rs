@@ -5,12 +5,14 @@
 //! that ends it. Growth is settled one reading later, since only that tells a reset from a
 //! *dropout*: a wrong low reading, after which the counter is back on its course.
 
+use std::collections::BTreeMap;
+
 use datafusion::common::Result;
 
 use super::SweptTotal;
 use super::ledger::{Accrual, Ledger};
 use crate::sql::series::arguments::Row;
-use crate::sql::series::counter::{CounterStep, has_recovered, is_jitter};
+use crate::sql::series::counter::{CounterStep, Doubt, has_recovered, is_jitter};
 use crate::sql::series::measure::{Course, Measure};
 use crate::sql::series::reading::Link;
 
@@ -46,6 +48,8 @@ pub(super) struct Track {
     before_reset: Option<f64>,
     /// When a counter first leapt back to that reading, in any series.
     pub first_leap: Option<i64>,
+    /// The earliest time of each kind of guess about a counter within the range, in any series.
+    pub doubts: BTreeMap<Doubt, i64>,
     /// The time of the earliest reading from which a value changes into the range, in any series.
     pub reach: Option<i64>,
 }
@@ -59,6 +63,7 @@ impl Track {
             recent: [None; 3],
             before_reset: None,
             first_leap: None,
+            doubts: BTreeMap::new(),
             reach: None,
         }
     }
@@ -150,7 +155,14 @@ impl Track {
                 to: to.row(),
                 after: if to.link.is_exact() { after.map(TrackPoint::row) } else { None },
             };
-            step.growth(self.measure.rollover)
+            let judgement = step.judge(self.measure.rollover);
+            if let Some((doubt, time)) = judgement.doubt
+                && ledger.overlaps(&(from.time..to.time))
+            {
+                let earliest = self.doubts.entry(doubt).or_insert(time);
+                *earliest = time.min(*earliest);
+            }
+            judgement.growth
         } else {
             // A summary has accounted for resets already.
             to.value - from.value

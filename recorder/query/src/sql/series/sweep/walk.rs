@@ -5,6 +5,7 @@
 //! context changes, and hands each total's readings to its [`Track`], which adds to the ledger what
 //! has accrued. The ledger collects this in *spans*, the rows of the sweep's result.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
@@ -18,7 +19,9 @@ use datafusion::physical_expr::PhysicalExpr;
 use super::hold::HeldRows;
 use super::interleaving::{ContextChange, Interleaving, InterleavingVerdict};
 use super::ledger::Ledger;
+use super::succession::Succession;
 use super::track::{Track, TrackPoint};
+use super::turns::{Activity, TurnWatch};
 use super::{Sweep, SweptTotal};
 use crate::sql::series::bucket::buckets;
 use crate::sql::series::measure::Course;
@@ -35,6 +38,8 @@ pub(super) struct EvaluatedRows {
     contexts: Vec<ArrayRef>,
     /// Whether the context of each row may differ from that of the row before it.
     may_change: Vec<bool>,
+    /// Likewise for its source. This is empty if the sweep has no columns for sources.
+    may_change_source: Vec<bool>,
     /// The value of each total.
     values: Vec<Float64Array>,
     /// The first row that has not been visited.
@@ -47,8 +52,15 @@ impl EvaluatedRows {
         let mut contexts = evaluate_all(exprs, &held.batch)?;
         let values = contexts.split_off(sweep.contexts.len());
 
-        // A context without signals depends only on the series.
+        // A context without signals depends only on the stored series.
         let mut may_change = held.begins_series.clone();
+        let mut may_change_source = Vec::new();
+        if let Some(sources) = &sweep.sources {
+            for run in partition(&held.batch.columns()[sources.positions.clone()])?.ranges() {
+                may_change[run.start] = true;
+            }
+            may_change_source.clone_from(&may_change);
+        }
         for (context, signals) in contexts.iter().zip(&sweep.contexts) {
             if !signals.is_empty() {
                 for run in partition(std::slice::from_ref(context))?.ranges() {
@@ -66,12 +78,18 @@ impl EvaluatedRows {
             held,
             contexts,
             may_change,
+            may_change_source,
             next: 0,
         })
     }
 
     pub fn has_unvisited(&self) -> bool {
         self.next < self.times.len()
+    }
+
+    fn values_at(&self, columns: Range<usize>, row: usize) -> Result<Vec<ScalarValue>> {
+        let columns = &self.held.batch.columns()[columns];
+        columns.iter().map(|column| ScalarValue::try_from_array(column, row)).collect()
     }
 }
 
@@ -94,6 +112,12 @@ pub(super) struct Walk {
     /// These watch whether a field in the context names the source of each row. There is one for
     /// each total, or none if no field is in doubt.
     interleavings: Vec<Interleaving>,
+    /// The stored series that the current one has consisted of so far.
+    succession: Succession,
+    /// The time of the previous row.
+    previous_time: i64,
+    /// When each series so far had rows, if the sweep watches for series that take turns.
+    activities: Vec<Activity>,
 }
 
 impl Walk {
@@ -126,6 +150,9 @@ impl Walk {
                 .collect(),
             signals: vec![None; sweep.layout.signals],
             interleavings: (0..watched_totals).map(|_| Interleaving::default()).collect(),
+            succession: Succession::default(),
+            previous_time: i64::MIN,
+            activities: Vec::new(),
             sweep,
         })
     }
@@ -147,6 +174,7 @@ impl Walk {
         if rows.held.begins_series[row] {
             self.end_series()?;
         }
+        self.watch_identity(rows, row)?;
         let ended_context = self.update_context(rows, row)?;
         self.update_signals(rows, row);
         let span = self.ledger.add_row(time);
@@ -169,6 +197,35 @@ impl Walk {
                 && point.is_some_and(|point| point.known_until > time)
             {
                 self.ledger.add_reading(index, span, value);
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes a row to the checks of whether the series are the right ones.
+    fn watch_identity(&mut self, rows: &EvaluatedRows, row: usize) -> Result<()> {
+        let time = rows.times.value(row);
+        let previous_time = std::mem::replace(&mut self.previous_time, time);
+        let follows_summary = self.signals.iter().flatten().any(|last| last.link != Link::Direct);
+
+        if let Some(sources) = &self.sweep.sources
+            && rows.may_change_source[row]
+        {
+            let source = rows.values_at(sources.positions.clone(), row)?;
+            let is_other_source = self.succession.read(source, time == previous_time);
+            // A rollup summarises each stored series alone, also across the turn of another one.
+            if is_other_source && follows_summary {
+                self.ledger.has_estimates |= self.ledger.overlaps(&(previous_time..time));
+            }
+        }
+
+        if self.sweep.turns.is_some() && TurnWatch::has_room(&self.activities) {
+            if rows.held.begins_series[row] {
+                let key = rows.values_at(self.sweep.layout.series(), row)?;
+                self.activities.push(Activity::new(key));
+            }
+            if let Some(activity) = self.activities.last_mut() {
+                activity.add_row(time, self.ledger.range.start, follows_summary);
             }
         }
         Ok(())
@@ -254,7 +311,7 @@ impl Walk {
             let is_counter = total.measure.course == Course::Counter;
             let verdict = std::mem::take(interleaving).verdict(is_counter);
             if verdict == InterleavingVerdict::Sources {
-                diagnostics.report_interleaved_sources();
+                diagnostics.report_finding(|findings| findings.fields_name_sources = true);
             }
             if verdict != InterleavingVerdict::State
                 && let Some(note) = &self.sweep.note_if_interleaved
@@ -263,13 +320,20 @@ impl Walk {
             }
         }
 
+        let succession = std::mem::take(&mut self.succession);
+        let max_returns = self.sweep.sources.as_ref().and_then(|sources| sources.max_returns);
+        if max_returns.is_some_and(|max| succession.is_side_by_side(max)) {
+            diagnostics.report_finding(|findings| findings.sources_run_side_by_side = true);
+            diagnostics.warn(notes::SIDE_BY_SIDE.to_owned());
+        }
+
         self.ledger.end_series();
         self.signals.fill(None);
         Ok(())
     }
 
-    /// Ends the last series, and reports what concerns all of them.
-    pub fn finish(&mut self) -> Result<()> {
+    /// Ends the last series, and reports what concerns all of them. Returns when each had rows.
+    pub fn finish(&mut self) -> Result<Vec<Activity>> {
         self.end_series()?;
         let diagnostics = &self.sweep.diagnostics;
         if self.ledger.has_estimates {
@@ -278,10 +342,13 @@ impl Walk {
         if let Some(time) = self.tracks.iter().filter_map(|track| track.first_leap).min() {
             diagnostics.warn(notes::leap(time));
         }
+        for (doubt, time) in self.tracks.iter().flat_map(|track| &track.doubts) {
+            diagnostics.warn(notes::doubtful_step(*doubt, *time));
+        }
         if let Some(time) = self.tracks.iter().filter_map(|track| track.reach).min() {
             diagnostics.open_ends().reach_back_to(time);
         }
-        Ok(())
+        Ok(std::mem::take(&mut self.activities))
     }
 }
 

@@ -15,8 +15,9 @@ use datafusion::logical_expr::{Aggregate, Expr, JoinType, LogicalPlan, Projectio
 
 use super::call::{Timeline, TotalCall, function};
 use super::context::PlanContext;
-use super::identity::with_series;
+use super::identity::{RowSeries, with_series};
 use super::lower::LoweredAggregate;
+use super::rates::rates_of_machines;
 use super::spans::plan_spans;
 use crate::sql::series::measure::SeriesFunction;
 use crate::sql::series::notes;
@@ -45,7 +46,7 @@ pub(in crate::sql::series) fn rewrite(
             None => context.diagnostics.warn(notes::CORRELATED.to_owned()),
         }
     }
-    branches.extend(planner.rates()?);
+    branches.extend(planner.rates(context)?);
 
     let Some(mut joined) = branches.pop() else { return Ok(None) };
     for branch in branches {
@@ -146,9 +147,9 @@ impl<'a> BranchPlanner<'a> {
         self.regroup(project(spans, columns, names)?, sums, results)
     }
 
-    /// The branch in which the rate of a group is the sum of those of its series. `None` leaves any
+    /// The branch in which the rate of a group is the sum of those of its machines. `None` leaves any
     /// rates to the ordinary aggregate, which is right if each group is one series anyway.
-    fn rates(&self) -> Result<Option<Branch>> {
+    fn rates(&self, context: &PlanContext<'_>) -> Result<Option<Branch>> {
         let functions = self.original.aggr_expr.iter().cloned().enumerate();
         let (indices, rates): (Vec<usize>, Vec<Expr>) = functions
             .filter(|(_, call)| {
@@ -159,14 +160,18 @@ impl<'a> BranchPlanner<'a> {
             return Ok(None);
         };
 
-        let (rows, mut series) = with_series(&self.original.input, time)?;
+        let (rows, RowSeries { mut series, machines }) =
+            with_series(&self.original.input, time, context)?;
         series.retain(|tag| !self.keys.contains(tag));
         // The rate of a coarser grouping set is no sum of finer ones, if it drops the bucket.
         if series.is_empty() || !self.groupings.is_empty() {
             return Ok(None);
         }
 
-        let series_rates = aggregate(rows, [self.keys.clone(), series].concat(), rates)?;
+        let series_rates = match machines {
+            Some(machines) => rates_of_machines(rows, &self.keys, machines.keys, series, rates)?,
+            None => aggregate(rows, [self.keys.clone(), series].concat(), rates)?,
+        };
         let columns = columns_of(&series_rates);
         let mut sums = Vec::new();
         let mut results = Vec::new();

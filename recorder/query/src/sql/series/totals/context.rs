@@ -4,18 +4,20 @@
 //! of rollups still stand for them. The `rollup` module knows this, but is a layer above `sql`, so
 //! it is reached through the trait [`ExpiredRows`].
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::ops::RangeInclusive;
+use std::path::Path;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::{Result, ScalarValue};
+use datafusion::common::{DataFusionError, Result, ScalarValue};
 use datafusion::datasource::source_as_provider;
 use datafusion::execution::context::SessionContext;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder, TableScan, cast, lit, when};
+use tidewire_store::description::Descriptions;
 use tidewire_store::rollups::Ranges;
 
-use crate::source::{ColumnRole, Diagnostics, TableSource, needs_outer_context};
+use crate::source::{ColumnRole, Diagnostics, SeriesFindings, TableSource, needs_outer_context};
 use crate::sql::SourceProvider;
 
 pub(crate) struct PlanContext<'a> {
@@ -24,15 +26,32 @@ pub(crate) struct PlanContext<'a> {
     pub expired: &'a dyn ExpiredRows,
     /// Whether the statement runs as a continuous query.
     pub is_continuous: bool,
-    /// An earlier run has shown that the fields which the statement groups or selects by name the
-    /// sources of its rows.
-    pub has_interleaved_sources: bool,
-    /// The planner sets this if a run could show such sources, so that the statement may have to
-    /// run again.
-    pub may_find_sources: Cell<bool>,
+    /// What earlier runs of the statement have shown about its series.
+    pub findings: SeriesFindings,
+    /// The recording's folder, and the descriptions of its tables once a total has needed them.
+    pub dir: &'a Path,
+    pub descriptions: OnceCell<Descriptions>,
+    /// The planner sets this. The rows of a total may add to the findings, so that the statement
+    /// has to run again, and they may add notes.
+    pub has_totals: Cell<bool>,
 }
 
 impl PlanContext<'_> {
+    /// The columns that a table has declared to identify its machines.
+    pub(super) fn declared_machine(&self, table: &dyn TableSource) -> Result<Option<Vec<String>>> {
+        let descriptions = match self.descriptions.get() {
+            Some(descriptions) => descriptions,
+            None => {
+                let read = Descriptions::read(self.dir)
+                    .map_err(|error| DataFusionError::External(error.into()))?;
+                self.descriptions.get_or_init(|| read)
+            }
+        };
+        let id = table.id();
+        let (database, name, _policy) = id.location();
+        Ok(descriptions.of(database, name).machine)
+    }
+
     /// The value of an expression that needs no rows.
     pub(super) fn constant(&self, expr: &Expr) -> Option<ScalarValue> {
         if let Some(value) = expr.as_literal() {

@@ -13,8 +13,9 @@
 //! spans in which no group or condition changes. `docs/decisions/0044-totals.md` has the reasons.
 //!
 //! `combine` is the entry. It parses each `call`, has `lower` set conditions and joins aside, and
-//! asks `spans` for the sweep. That finds the series (`identity`), the values to follow (`signals`)
-//! and the borders of buckets (`time_use`), and plans what to read (`inputs`, `expired`).
+//! asks `spans` for the sweep. That finds the series (`identity`, `machines`), the values to follow
+//! (`signals`) and the borders of buckets (`time_use`), and plans what to read (`inputs`,
+//! `expired`).
 
 mod call;
 mod combine;
@@ -23,6 +24,8 @@ mod expired;
 mod identity;
 mod inputs;
 mod lower;
+mod machines;
+mod rates;
 mod signals;
 mod spans;
 mod time_use;

@@ -195,6 +195,17 @@ impl Signals {
         }
     }
 
+    /// Restates an expression on what identifies a series in terms of the sweep's columns.
+    pub fn on_series_columns(&self, expr: &Expr) -> Result<Expr> {
+        let restated = expr.clone().transform_down_dyn(|part| {
+            Ok(match self.series.iter().position(|key| *key == part) {
+                Some(index) => replaced(column_named(series_name(index))),
+                None => Transformed::no(part),
+            })
+        });
+        restated.data()
+    }
+
     /// Restates an expression in terms of the sweep's columns, and registers the signals in it.
     fn hold(&mut self, expr: Expr, purpose: ReplayPurpose) -> Result<HeldExpr> {
         let mut signals = Vec::new();

@@ -26,7 +26,7 @@ use tidewire_store::rollups::Ranges;
 
 use super::context::{PlanContext, Share, source_of};
 use super::expired::{ExpiredReadings, is_within};
-use super::identity::{SeriesIdentity, tags_of};
+use super::identity::{JoinedSeries, SeriesIdentity, tags_of};
 use super::inputs::{RangeConditions, ReadingColumns, SignalColumns};
 use super::lower::LoweredAggregate;
 use super::signals::Signals;
@@ -37,7 +37,9 @@ use crate::sql::series::measure::Course;
 use crate::sql::series::plans::{column_named, columns_of, contains, filter, project, union};
 use crate::sql::series::range::{TimeRange, null_time, selects_by_time};
 use crate::sql::series::reading::Link;
-use crate::sql::series::sweep::{self, Sweep, SweptTotal, total_names};
+use crate::sql::series::sweep::{
+    self, ReadingLayout, SourceColumns, Sweep, SweptTotal, TurnWatch, total_names,
+};
 use crate::sql::series::{notes, quality};
 use crate::sql::walk::WalkDyn;
 use crate::sql::{SourceProvider, events};
@@ -120,6 +122,9 @@ struct SweepSource<'a> {
     row_conditions: Vec<Expr>,
     /// The fields that are taken for states, but may name the source of each row.
     doubtful: Vec<Column>,
+    /// This is set if several series of the rows may be one machine.
+    machines: Option<JoinedSeries>,
+    turns: Option<TurnWatch>,
     /// The column that orders the rows of one time, if the table has one.
     arrival: Option<Expr>,
     signals: Signals,
@@ -137,8 +142,8 @@ impl<'a> SweepSource<'a> {
     fn new(statement: &mut LoweredAggregate, context: &'a PlanContext<'a>) -> Result<Self> {
         let time = statement.timeline.time.clone();
         let range = TimeRange::from_conditions(&mut statement.conditions, &time, &statement.rows)?;
-        let SeriesIdentity { series, row_conditions, doubtful } =
-            SeriesIdentity::of(statement, context.has_interleaved_sources)?;
+        let SeriesIdentity { series, machines, row_conditions, doubtful, turns } =
+            SeriesIdentity::of(statement, context)?;
 
         let mut rows = statement.rows.clone();
         if let LogicalPlan::TableScan(scan) = &rows
@@ -156,6 +161,8 @@ impl<'a> SweepSource<'a> {
             rows,
             row_conditions,
             doubtful,
+            machines,
+            turns: turns.filter(|_| !is_windowed),
             arrival: arrival.map(Expr::from),
             times: enclosing_times(&range, context),
             range,
@@ -187,6 +194,7 @@ impl<'a> SweepSource<'a> {
         let mut fields =
             self.signals.all.iter().flat_map(|signal| self.signals.fields_of(&signal.expr));
         let is_traced = statement.timeline.series.is_none()
+            && Some(&self.signals.series) == tags_of(&self.rows).as_ref()
             && table.role(&self.signals.time.try_as_col()?.name) == Some(ColumnRole::Time)
             && self.row_conditions.iter().all(|expr| self.signals.fields_of(expr).is_empty())
             && fields.all(|field| schema.field_with_name(&field.name).is_ok_and(has_trace));
@@ -221,7 +229,7 @@ impl<'a> SweepSource<'a> {
     }
 
     /// Builds the sweep's plan node. Each total comes with the expression for its value.
-    fn sweep(&self, totals: Vec<(SweptTotal, Expr)>, time_use: TimeUse) -> Result<LogicalPlan> {
+    fn sweep(&mut self, totals: Vec<(SweptTotal, Expr)>, time_use: TimeUse) -> Result<LogicalPlan> {
         let (totals, values): (Vec<_>, Vec<_>) = totals.into_iter().unzip();
         let (grids, origins): (Vec<_>, Vec<_>) = time_use.grids.into_iter().unzip();
         let columns = self.columns(&totals)?;
@@ -230,11 +238,16 @@ impl<'a> SweepSource<'a> {
         let held_until = if self.is_windowed { null_time() } else { self.range.held_until()? };
         let mut constants = vec![self.range.start(), self.range.end(), held_until];
         constants.extend(origins);
-        let inputs = with_subqueries(self.inputs(&columns)?, &mut constants)?;
+        let mut layout = columns.layout();
+        let mut inputs = self.inputs(&columns)?;
+        let sources = self.join_series(&mut inputs, &mut layout)?;
+        let inputs = with_subqueries(inputs, &mut constants)?;
 
         let contexts = &self.signals.contexts;
         let sweep = Sweep {
-            layout: columns.layout(),
+            layout,
+            sources,
+            turns: self.turns.take(),
             has_arrivals: self.arrival.is_some(),
             contexts: contexts.iter().map(|context| context.signals.clone()).collect(),
             note_if_interleaved: self.watch_doubtful_fields(),
@@ -249,6 +262,33 @@ impl<'a> SweepSource<'a> {
         let exprs =
             contexts.iter().map(|context| context.expr.clone()).chain(values).chain(constants);
         sweep::plan(Arc::new(sweep), exprs.collect(), inputs)
+    }
+
+    /// Makes the sweep follow machines, if they are not the same as the series. Their keys take the
+    /// place of the series' columns, which move to the end.
+    ///
+    /// All that is read stays by series, since scans and rollups are fast only for those.
+    fn join_series(
+        &self,
+        inputs: &mut [LogicalPlan],
+        layout: &mut ReadingLayout,
+    ) -> Result<Option<SourceColumns>> {
+        let Some(JoinedSeries { keys, max_returns }) = &self.machines else { return Ok(None) };
+
+        let mut names = layout.names();
+        names.rotate_left(layout.series);
+        let mut columns: Vec<Expr> = names.iter().map(column_named).collect();
+        for (index, key) in keys.iter().enumerate() {
+            columns.insert(index, self.signals.on_series_columns(key)?);
+            names.insert(index, format!("machine {index}"));
+        }
+        for input in inputs {
+            *input = project(input.clone(), columns.clone(), names.clone())?;
+        }
+
+        let positions = names.len() - layout.series..names.len();
+        layout.series = keys.len();
+        Ok(Some(SourceColumns { positions, max_returns: *max_returns }))
     }
 
     fn columns(&self, totals: &[SweptTotal]) -> Result<ReadingColumns> {
@@ -340,12 +380,11 @@ impl<'a> SweepSource<'a> {
     /// user.
     fn watch_doubtful_fields(&self) -> Option<String> {
         let field = self.doubtful.first()?.name();
-        if self.context.has_interleaved_sources {
+        if self.context.findings.fields_name_sources {
             self.context.diagnostics.warn(notes::sources(field));
             return None;
         }
 
-        self.context.may_find_sources.set(true);
         let tags = tags_of(&self.rows).unwrap_or_default();
         let tags: Vec<&str> = tags.iter().filter_map(Expr::try_as_col).map(Column::name).collect();
         Some(notes::interleaved(field, &tags))

@@ -78,7 +78,33 @@ pub(super) fn align_compared(mut operands: Vec<Operand<'_>>) -> bool {
     if any_type(&operands, |ty| span_type(ty).is_some()) {
         return align_compared_spans(&mut operands);
     }
-    any_type(&operands, DataType::is_decimal) && align_compared_decimals(&mut operands)
+    if any_type(&operands, DataType::is_decimal) {
+        return align_compared_decimals(&mut operands);
+    }
+    any_type(&operands, |ty| *ty == DataType::Float32) && align_with_single_floats(&mut operands)
+}
+
+/// Beside a float of 32 bits, a constant means the value that is shown as it. DataFusion would
+/// widen the float, and 0.8 would then be 0.800000012.
+fn align_with_single_floats(operands: &mut [Operand<'_>]) -> bool {
+    let is_double = |operand: &Operand<'_>| {
+        operand.ty == DataType::Float64 && operand.expr.as_literal().is_none()
+    };
+    if operands.iter().any(is_double) {
+        return false;
+    }
+    let mut has_changed = false;
+    for operand in operands {
+        if let Expr::Literal(ScalarValue::Float64(Some(constant)), _) = operand.expr {
+            let single = *constant as f32;
+            let is_shown_as_constant = single.to_string().parse() == Ok(*constant);
+            if is_shown_as_constant && f64::from(single) != *constant {
+                *constant = f64::from(single);
+                has_changed = true;
+            }
+        }
+    }
+    has_changed
 }
 
 /// Writes out the short forms of times. Returns whether there were any.

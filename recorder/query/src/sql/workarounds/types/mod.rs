@@ -28,6 +28,7 @@ mod span_aggregates;
 mod span_kernels;
 mod span_parts;
 mod time_arithmetic;
+mod unsigned_difference;
 
 use std::sync::Arc;
 
@@ -70,11 +71,13 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
         &span_kernels::TOTAL,
         &span_parts::SECONDS,
         &time_arithmetic::ADD_TO_TIME_OF_DAY,
+        &unsigned_difference::SUBTRACT,
     ];
     for kernel in kernels {
         registry.register_udf(Arc::new(kernel.function()))?;
     }
     instants::register(registry)?;
+    registry.register_expr_planner(Arc::new(unsigned_difference::UnsignedDifference))?;
     registry.register_expr_planner(Arc::new(time_arithmetic::TimeArithmetic))
 }
 
