@@ -51,7 +51,9 @@ fn a_served_file_has_its_machines_as_tags_and_writes_do_not_reach_its_queries() 
         .stderr_contains(&["/#/look?table=stdin"]);
     let serve_archive = "python3 -m zipfile -c hall.zip hall.csv; \
                          tidewire serve hall.zip --http 127.0.0.1:0 --for 1s";
-    shell(dir.path(), serve_archive).succeeds().stderr_contains(&["import hall.zip --tag machine"]);
+    shell(dir.path(), serve_archive)
+        .succeeds()
+        .stderr_contains(&["each machine is a series", "import hall.zip -d"]);
 
     shell(dir.path(), "tidewire serve hal.csv").fails_with(1, &["there is no file"]);
     shell(dir.path(), "tidewire serve hall.csv -d run").fails_with(2, &["not both"]);

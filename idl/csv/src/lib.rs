@@ -45,6 +45,7 @@ mod fast_path;
 pub mod historian;
 mod inference;
 mod layout;
+mod measurement;
 mod number;
 mod options;
 mod precision;
@@ -55,12 +56,14 @@ mod sheet;
 mod source;
 mod table;
 mod time;
+pub mod unit;
 
 pub use column::{Cell, Column, Kind, Whole};
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use each::Line;
 pub use error::CsvError;
+pub use measurement::is_bookkeeping;
 pub use options::{Options, normal};
 pub use precision::Precision;
 pub use reading::{Lines, Reading, RowError, Times, text};
@@ -68,6 +71,7 @@ pub use rows::{Row, Rows};
 pub use sheet::Sheet;
 pub use source::no_text;
 pub use table::Table;
+pub use time::names::mentions_time;
 pub use time::{is_iso_time, is_time_of_day, may_complete_time, zone};
 
 /// Columns that hold labels of anomalies, not measurements.

@@ -94,7 +94,20 @@ impl Reading {
     /// # Errors
     /// [`CsvError`] names the line, the value and the option that resolves it.
     pub fn open(path: &Path, options: &Options) -> Result<Self, CsvError> {
-        let source = Source::file(path, options.encoding())?;
+        Self::open_with_header(path, options, None)
+    }
+
+    /// Works like [`Self::open`], and takes the names of the columns from a line, counted from 1.
+    ///
+    /// # Errors
+    /// Those of [`Self::open`], or that line has no names.
+    pub fn open_with_header(
+        path: &Path,
+        options: &Options,
+        header_line: Option<u64>,
+    ) -> Result<Self, CsvError> {
+        let mut source = Source::file(path, options.encoding())?;
+        source.header_line = header_line;
         Table::scan(source, options, ScanMode::Lenient).map(Self::new)
     }
 

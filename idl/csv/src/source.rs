@@ -37,6 +37,8 @@ pub(crate) struct Dialect {
 pub(crate) struct Source {
     pub path: PathBuf,
     pub encoding: Option<String>,
+    /// The line with the names of the columns, from 1, if the user has chosen it.
+    pub header_line: Option<u64>,
     /// The whole contents, unless they are in a regular file that can be opened again.
     bytes: Option<Arc<[u8]>>,
 }
@@ -58,13 +60,18 @@ impl Source {
             }
             Some(piped.into())
         };
-        Ok(Self { path: path.to_owned(), encoding: encoding.map(str::to_owned), bytes })
+        Ok(Self {
+            path: path.to_owned(),
+            encoding: encoding.map(str::to_owned),
+            header_line: None,
+            bytes,
+        })
     }
 
     /// Copies `bytes`; `path` is for messages only.
     pub fn memory(path: &Path, bytes: &[u8], encoding: Option<&str>) -> Self {
         let encoding = encoding.map(str::to_owned);
-        Self { path: path.to_owned(), encoding, bytes: Some(bytes.into()) }
+        Self { path: path.to_owned(), encoding, header_line: None, bytes: Some(bytes.into()) }
     }
 
     /// The source of a table whose rows the caller supplies.

@@ -68,7 +68,7 @@ impl Table {
     ) -> Result<Self, CsvError> {
         let text = source.text()?;
         let encoding = text.encoding();
-        let layout = detect_layout(&source.path, text, options)?;
+        let layout = detect_layout(&source, text, options)?;
 
         let mut records = source.records(&layout.dialect)?;
         let mut inference = Inference::new(&source.path, &layout, options, mode)?;
@@ -131,7 +131,12 @@ impl Table {
 }
 
 /// Detects the layout from the whole lines among the first [`HEAD_BYTES`] of `text`.
-fn detect_layout(path: &Path, text: DecodedText, options: &Options) -> Result<Layout, CsvError> {
+fn detect_layout(
+    source: &Source,
+    text: DecodedText,
+    options: &Options,
+) -> Result<Layout, CsvError> {
+    let path = &source.path;
     let mut head = Vec::new();
     text.take(HEAD_BYTES).read_to_end(&mut head).map_err(|error| CsvError::io(path, error))?;
     let is_cut = head.len() as u64 == HEAD_BYTES;
@@ -140,7 +145,7 @@ fn detect_layout(path: &Path, text: DecodedText, options: &Options) -> Result<La
     }
     let head = String::from_utf8_lossy(&head);
 
-    let layout = layout::detect(path, &head, options);
+    let layout = layout::detect(path, &head, options, source.header_line);
     // If the line that was cut off took half of the bytes, it is the likelier cause of a failure.
     let has_lost_long_line = is_cut && head.len() as u64 <= HEAD_BYTES / 2;
     if layout.is_err() && has_lost_long_line {

@@ -79,7 +79,7 @@ params::declare! {
 
 params::declare! {
     /// Overrides for what the CSV reader detects.
-    #[derive(serde::Deserialize)]
+    #[derive(Default, serde::Deserialize)]
     #[command(next_help_heading = "CSV format (detected unless given)")]
     pub struct CsvFormat {
         /// Time column, or several: date,time or year,month,day
@@ -89,8 +89,8 @@ params::declare! {
         #[arg(long, default_value = "", hide_default_value = true, value_name = "FORMAT")]
         pub time_format: String => optional(Text),
         /// Time zone of times without one, such as Europe/Berlin or +01:00 [default: UTC]
-        #[arg(long, default_value = "", hide_default_value = true, value_name = "ZONE", allow_hyphen_values = true)]
-        pub zone: String => optional(Text),
+        #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+        pub zone: Option<String> => optional(Text),
         /// Decimal separator: `.` or `,`
         #[arg(long, default_value = "", hide_default_value = true, value_name = "SIGN")]
         pub decimal: String => optional(Text),
@@ -116,7 +116,7 @@ impl CsvFormat {
             decimal: self.decimal.clone(),
             time: self.time.clone(),
             time_format: self.time_format.clone(),
-            zone: self.zone.clone(),
+            zone: self.zone.clone().unwrap_or_default(),
             encoding: self.encoding.clone(),
             missing: self.missing.clone(),
             text: self.text.clone(),

@@ -64,6 +64,8 @@ pub use draft::Draft;
 pub use error::{FilesError, ImportError};
 pub use import::{Import, Imported, LeftOut, TopicCount, import, import_as, import_with};
 pub use messages::{EarlierDefinition, Export, Exported, export, export_bag, is_bag};
+#[doc(hidden)]
+pub use messages::{export_bag_of_points, export_points};
 pub use only_table::only_table;
 pub use panic::catch_panic;
 pub use report::Counted;

@@ -47,6 +47,11 @@ impl Inference<'_> {
     pub(super) fn guesses(&self, detected: &DetectedFormat, columns: &[Column]) -> Vec<String> {
         let mut guesses = detected.guesses.clone();
         guesses.extend_from_slice(&self.time_column_notes);
+        if self.layout.is_header_doubtful
+            && let Some(line) = self.layout.header_line
+        {
+            guesses.push(format!("the names are those of line {line}; `--header` chooses another"));
+        }
         // After a lenient scan, these are reported as the rows are read.
         if self.is_strict() {
             guesses.extend_from_slice(&detected.row_notes);

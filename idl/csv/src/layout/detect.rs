@@ -19,11 +19,18 @@ const WINCC_FIRST_COLUMN: &str = "VarName";
 const WINCC_COUNT: &str = "$RT_COUNT$";
 
 /// Detects the layout from the first lines of a file, each of which ends in `\n`.
-pub(crate) fn detect(path: &Path, head: &str, options: &Options) -> Result<Layout, CsvError> {
-    let with_comments = LayoutDetector { path, options, has_comments: true }.detect(head);
+pub(crate) fn detect(
+    path: &Path,
+    head: &str,
+    options: &Options,
+    header_line: Option<u64>,
+) -> Result<Layout, CsvError> {
+    let with_comments =
+        LayoutDetector { path, options, header_line, has_comments: true }.detect(head);
     if with_comments.is_err() && head.contains("\n#") {
         // Where `#` begins every row, it is data. If that fails too, the first error stands.
-        let without_comments = LayoutDetector { path, options, has_comments: false }.detect(head);
+        let without_comments =
+            LayoutDetector { path, options, header_line, has_comments: false }.detect(head);
         return without_comments.or(with_comments);
     }
     with_comments
@@ -32,6 +39,8 @@ pub(crate) fn detect(path: &Path, head: &str, options: &Options) -> Result<Layou
 struct LayoutDetector<'a> {
     path: &'a Path,
     options: &'a Options,
+    /// The line that the user has chosen as the header.
+    header_line: Option<u64>,
     /// Lines that start with `#` are taken as comments in this attempt.
     has_comments: bool,
 }
@@ -55,15 +64,25 @@ impl LayoutDetector<'_> {
             return toa5::layout(self.path, dialect, &lines);
         }
 
-        let Some(start) = data_start::find(&lines, width) else {
+        let given_end = self.header_line.unwrap_or(0);
+        let below_given = lines.partition_point(|line| line.number <= given_end);
+        let Some(start) = data_start::find(&lines[below_given..], width) else {
             return Err(self.no_data_error(&lines));
         };
-        let (above, data) = lines.split_at(start);
+        let (above, data) = lines.split_at(below_given + start);
         let mut layout = layout_without_names(head, dialect, data, width);
 
         let comments = header::last_comments(self.path, &layout, self.options, sep_lines);
-        match header::find(above, &comments, width, data[0].cells.len()) {
+        let header = match self.header_line {
+            Some(number) => Some(header::at_line(above, &comments, number).ok_or_else(|| {
+                let what = "this line has no names of columns: give `--header` another one";
+                CsvError::at(self.path, number, what)
+            })?),
+            None => header::find(above, &comments, width, data[0].cells.len()),
+        };
+        match header {
             Some(header) => {
+                layout.is_header_doubtful = header.is_doubtful;
                 layout.names = header.names.cells.clone();
                 layout.names.truncate(header.names.width().max(width));
                 layout.units = header.units.map(|line| line.cells.clone()).unwrap_or_default();
@@ -112,6 +131,7 @@ impl LayoutDetector<'_> {
 
     fn no_data_error(&self, lines: &[SplitLine]) -> CsvError {
         let what = match lines.len() {
+            1.. if self.header_line.is_some() => "no rows below the line that `--header` names",
             0 => "the file is empty",
             1 => "no rows below the header",
             _ => {

@@ -3,6 +3,7 @@
 //! The header is either an ordinary line or a comment such as `# time,level`. Throughout, `width`
 //! is the number of cells that most rows of data fill.
 
+use std::collections::HashSet;
 use std::path::Path;
 
 use super::Layout;
@@ -32,6 +33,20 @@ const TIME_NAMES: [&str; 4] = ["time", "date", "timestamp", "datetime"];
 pub(super) struct TableHeader<'l> {
     pub names: &'l SplitLine,
     pub units: Option<&'l SplitLine>,
+    /// Another line may have the names.
+    pub is_doubtful: bool,
+}
+
+/// The header that the user has chosen by its line. Its units may be in any line below it.
+pub(super) fn at_line<'l>(
+    above: &'l [SplitLine],
+    comments: &'l [SplitLine],
+    number: u64,
+) -> Option<TableHeader<'l>> {
+    let lines = || above.iter().chain(comments);
+    let names = lines().find(|line| line.number == number)?;
+    let units = lines().find(|line| line.number > number && holds_units(line));
+    Some(TableHeader { names, units, is_doubtful: false })
 }
 
 /// Finds the header among the ordinary lines `above` the data and the [`last_comments`].
@@ -42,26 +57,48 @@ pub(super) fn find<'l>(
     width: usize,
     first_row_cells: usize,
 ) -> Option<TableHeader<'l>> {
-    let ordinary = ordinary_header(above, width);
+    let ordinary = ordinary_header(above, width).map(|header| with_distinct_names(header, above));
     let ordinary_names = ordinary.as_ref().map(|header| header.names);
     let Some(names) = commented_names(comments, ordinary_names, width, first_row_cells) else {
         return ordinary;
     };
     let next_line = comments.iter().chain(above).find(|line| line.number == names.number + 1);
-    Some(TableHeader { names, units: next_line.filter(|line| holds_units(line)) })
+    Some(TableHeader {
+        names,
+        units: next_line.filter(|line| holds_units(line)),
+        is_doubtful: false,
+    })
 }
 
 /// The first full line with units below it, or else the last full line with words.
 fn ordinary_header(above: &[SplitLine], width: usize) -> Option<TableHeader<'_>> {
     for (names, units) in above.iter().zip(above.iter().skip(1)) {
         if holds_units(units) && names.fills_most_of(width) {
-            return Some(TableHeader { names, units: Some(units) });
+            return Some(TableHeader { names, units: Some(units), is_doubtful: false });
         }
     }
     let names = above
         .iter()
         .rfind(|line| line.fills_most_of(width) && line.count(Appearance::Words) > 0)?;
-    Some(TableHeader { names, units: None })
+    Some(TableHeader { names, units: None, is_doubtful: false })
+}
+
+/// A header of several lines may end with one that has the kind of each signal, such as `Analog`.
+/// The names are then in the nearest line above it whose cells differ from each other.
+fn with_distinct_names<'l>(header: TableHeader<'l>, above: &'l [SplitLine]) -> TableHeader<'l> {
+    let distinct_cells = |line: &SplitLine| {
+        line.cells.iter().filter(|cell| !cell.is_empty()).collect::<HashSet<_>>().len()
+    };
+    let filled_cells = header.names.filled_cells();
+    if 2 * distinct_cells(header.names) > filled_cells {
+        return header;
+    }
+
+    let mut earlier = above.iter().filter(|line| line.number < header.names.number);
+    match earlier.rfind(|line| distinct_cells(line) >= filled_cells) {
+        Some(names) => TableHeader { names, is_doubtful: true, ..header },
+        None => header,
+    }
 }
 
 /// The comment that holds the names, unless the `ordinary` line is a better header.

@@ -30,6 +30,8 @@ pub(crate) struct Layout {
     pub units: Vec<String>,
     /// The number of the line with the names, if there is one.
     pub header_line: Option<u64>,
+    /// Another line above the rows may have the names.
+    pub is_header_doubtful: bool,
     /// All lines above the first row, as they are written.
     pub lines_above: Vec<String>,
     /// The first cells of further lines that are no rows, and that concatenated files repeat.
@@ -46,6 +48,7 @@ impl Layout {
             names,
             units: Vec::new(),
             header_line: None,
+            is_header_doubtful: false,
             lines_above: Vec::new(),
             extra_header_lines: Vec::new(),
             rows,

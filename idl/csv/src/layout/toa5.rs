@@ -53,6 +53,7 @@ pub(super) fn layout(
 
     let sample = lines[first_row..].iter().filter(|line| is_row(line)).take(SAMPLED_ROWS);
     Ok(Layout {
+        is_header_doubtful: false,
         dialect: Dialect { skipped_lines: lines[header_end].number - 1, ..dialect },
         names: names.cells[..names.width()].to_vec(),
         units,

@@ -131,7 +131,7 @@ pub(super) fn is_quantity(name: &str) -> bool {
 }
 
 /// Whether a name speaks of a time: `open_time`, `ts_event`, `created_at`.
-pub(crate) fn mentions_time(name: &str) -> bool {
+pub fn mentions_time(name: &str) -> bool {
     let normalized = normal(name);
     let words = words(name);
     let mentions = is_plain_with_unit(name)

@@ -19,6 +19,7 @@ use tidewire_query::{Engine, QueryError, ReadScope, Table};
 
 use self::sql::show;
 use self::sql::source::{self, QuerySource, SourceArgs};
+use crate::cli::recording::file_options::FileOptions;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire query -d run1 'SELECT count(*) FROM vibration'\n  \
@@ -46,6 +47,8 @@ pub struct Args {
     /// Format of the result
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
+    #[command(flatten)]
+    pub file_options: FileOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -77,7 +80,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     let statement = read_statement(argument)?;
 
-    let source = args.source_args.open(json)?;
+    let source = args.source_args.open(&args.file_options, json)?;
     let mut out = BufWriter::new(io::stdout().lock());
     let written = match &source {
         QuerySource::Server(client) => {
@@ -102,7 +105,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 /// Without a statement, a user at a terminal gets `tidewire sql`.
 fn open_shell(args: &Args, json: bool) -> anyhow::Result<()> {
     if io::stdin().is_terminal() && io::stdout().is_terminal() {
-        let shell_args = sql::Args { source_args: args.source_args.clone(), format: args.format };
+        let shell_args = sql::Args {
+            source_args: args.source_args.clone(),
+            file_options: args.file_options.clone(),
+            format: args.format,
+        };
         return sql::run(&shell_args, json);
     }
     let message = "the statement is missing: give it after the options, or `-` to read it from \

@@ -15,9 +15,9 @@ use tidewire_files::{Access, FileImport, Import, Job, Report, TempSpace};
 use tidewire_store::{Store, StoreOptions};
 use tidewire_tiers::TIERS;
 
+use super::file_options::FileOptions;
 use super::{import_report, influxdb, interrupt};
 use crate::cli::paths::is_same_file;
-use crate::kinds::csv::CsvFormat;
 use crate::kinds::shared::import::{
     FileOutcome, ImportOptions, PartOutcome, RunningWriter, error_of,
 };
@@ -50,18 +50,9 @@ pub struct Args {
     /// Table that rows go to [default: the file's name]
     #[arg(long, value_name = "NAME")]
     pub table: Option<String>,
-    /// Column that identifies a series, such as a site or a machine (repeatable)
-    #[arg(long, value_name = "COLUMN")]
-    pub tag: Vec<String>,
     /// Make an event table, which keeps rows of equal series and time [default: if the file has such rows]
     #[arg(long)]
     pub events: bool,
-    /// Column to store as an exact decimal, such as a price (repeatable)
-    #[arg(long, value_name = "COLUMN")]
-    pub exact: Vec<String>,
-    /// Sheet of a workbook [default: all visible ones]
-    #[arg(long, value_name = "NAME")]
-    pub sheet: Option<String>,
     /// Overwrite the values that the recording has for the same rows
     #[arg(long)]
     pub replace: bool,
@@ -72,7 +63,7 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     pub rules: Option<PathBuf>,
     #[command(flatten)]
-    pub reading: CsvFormat,
+    pub file_options: FileOptions,
     #[command(flatten)]
     pub influxdb: influxdb::Args,
 }
@@ -83,13 +74,10 @@ impl Args {
             point: self.point.clone(),
             types: self.types.clone(),
             table: self.table.clone(),
-            tags: self.tag.clone(),
             events: self.events,
-            exact: self.exact.clone(),
-            sheet: self.sheet.clone(),
             database: self.influxdb.db.clone(),
             replace: self.replace,
-            reading: self.reading.clone(),
+            ..self.file_options.for_import()
         }
     }
 }

@@ -20,6 +20,7 @@ use tidewire_store::store::disk_bytes;
 use tidewire_store::{Store, StoreOptions};
 use tidewire_tiers::TIERS;
 
+use super::file_options::FileOptions;
 use super::import;
 
 const MAX_CACHE_BYTES: u64 = 16 << 30;
@@ -31,7 +32,7 @@ const MIN_AGE: Duration = Duration::from_secs(24 * 3600);
 const MIN_AGE_OF_OUTDATED: Duration = Duration::from_secs(600);
 
 /// Part of the cache key. Increase it when imports change.
-const VERSION: u32 = 8;
+const VERSION: u32 = 9;
 
 /// An entry is built in a folder with this prefix and then renamed, so that none is seen half done.
 const PARTIAL_PREFIX: &str = ".part-";
@@ -41,13 +42,13 @@ const MAX_STEM_CHARS: usize = 40;
 /// The folder of the recording at `path`. A file or a ROS 2 bag is imported on first use, and
 /// cached.
 pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
-    folder_with_tags(path, &[], json)
+    folder_as(path, &FileOptions::default().settings(), json)
 }
 
-/// Does what [`folder`] does, and imports these columns of a file as tags.
-pub fn folder_with_tags(path: &Path, tags: &[String], json: bool) -> anyhow::Result<PathBuf> {
+/// Does what [`folder`] does, and reads a file with these settings.
+pub fn folder_as(path: &Path, settings: &Settings, json: bool) -> anyhow::Result<PathBuf> {
     let CachedRecording { folder, notes, is_new } =
-        find_or_import(path, tags, CachePurpose::Read, &mut Progress::new(json))?;
+        find_or_import(path, settings, CachePurpose::Read, &mut Progress::new(json))?;
     if is_new
         && !stdio::is_input(path)
         && let Some(entry) = folder.parent()
@@ -79,9 +80,9 @@ pub struct ServedCopy {
     _lock: fs::File,
 }
 
-pub fn served_copy(path: &Path, tags: &[String], json: bool) -> anyhow::Result<ServedCopy> {
+pub fn served_copy(path: &Path, settings: &Settings, json: bool) -> anyhow::Result<ServedCopy> {
     let CachedRecording { folder, notes, .. } =
-        find_or_import(path, tags, CachePurpose::Serve, &mut Progress::new(json))?;
+        find_or_import(path, settings, CachePurpose::Serve, &mut Progress::new(json))?;
     for note in &notes {
         output::note(note);
     }
@@ -109,12 +110,12 @@ pub struct CachedRecording {
 
 /// Finds the recording as [`folder`] does, but returns the notes and prints nothing.
 pub fn resolve(path: &Path, progress: &mut Progress) -> anyhow::Result<CachedRecording> {
-    find_or_import(path, &[], CachePurpose::Read, progress)
+    find_or_import(path, &FileOptions::default().settings(), CachePurpose::Read, progress)
 }
 
 fn find_or_import(
     path: &Path,
-    tags: &[String],
+    settings: &Settings,
     purpose: CachePurpose,
     progress: &mut Progress,
 ) -> anyhow::Result<CachedRecording> {
@@ -122,12 +123,12 @@ fn find_or_import(
         return Ok(CachedRecording { folder: path.to_owned(), notes: Vec::new(), is_new: false });
     }
     let cache = cache_dir()?;
-    let name = entry_name(path, tags, purpose)
+    let name = entry_name(path, settings, purpose)
         .with_context(|| format!("cannot read {}", path.display()))?;
     let entry = cache.join(name);
     let is_new = !entry.exists();
     if is_new {
-        create_entry(&cache, &entry, path, tags, progress)?;
+        create_entry(&cache, &entry, path, settings, progress)?;
     }
 
     let notes = fs::read_to_string(entry.join("notes")).unwrap_or_default();
@@ -141,14 +142,14 @@ fn create_entry(
     cache: &Path,
     entry: &Path,
     source: &Path,
-    tags: &[String],
+    settings: &Settings,
     progress: &mut Progress,
 ) -> anyhow::Result<()> {
     fs::create_dir_all(cache).with_context(|| format!("cannot create {}", cache.display()))?;
     evict(cache, entry);
 
     let partial = tempfile::Builder::new().prefix(PARTIAL_PREFIX).tempdir_in(cache)?;
-    let notes = import_into(source, tags, &partial.path().join("recording"), progress)?;
+    let notes = import_into(source, settings, &partial.path().join("recording"), progress)?;
     fs::write(partial.path().join("notes"), notes)?;
     // Another command may have been quicker, and then its entry serves as well.
     if let Err(error) = fs::rename(partial.path(), entry)
@@ -162,14 +163,12 @@ fn create_entry(
 /// Imports a file into a new recording, and returns the notes.
 fn import_into(
     path: &Path,
-    tags: &[String],
+    settings: &Settings,
     recording: &Path,
     progress: &mut Progress,
 ) -> anyhow::Result<String> {
     let store = Store::open_tiered(recording, StoreOptions::default(), TIERS)?;
-    let mut settings = Settings::default();
-    settings.options.tags = tags.to_vec();
-    let report = import::import_file(path, &store, &settings, &Import::default(), None, progress);
+    let report = import::import_file(path, &store, settings, &Import::default(), None, progress);
     let report = report.require_data(path, output::number);
 
     let file = path.display().to_string();
@@ -197,9 +196,9 @@ pub fn import_argument(path: &Path) -> String {
 }
 
 /// The name of the entry for a file or a bag's folder.
-fn entry_name(path: &Path, tags: &[String], purpose: CachePurpose) -> std::io::Result<String> {
+fn entry_name(path: &Path, settings: &Settings, purpose: CachePurpose) -> std::io::Result<String> {
     let mut hasher = DefaultHasher::new();
-    (VERSION, tags, purpose).hash(&mut hasher);
+    (VERSION, format!("{settings:?}"), purpose).hash(&mut hasher);
     if stdio::is_input(path) {
         return name_of_standard_input(hasher);
     }

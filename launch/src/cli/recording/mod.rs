@@ -4,6 +4,7 @@ pub mod backup;
 pub mod compact;
 pub mod delete;
 pub mod export;
+pub mod file_options;
 pub mod import;
 pub mod import_cache;
 mod import_report;

@@ -13,8 +13,9 @@ use tidewire_backup::{Backup, Repository};
 use tidewire_client::{Client, ClientError};
 use tidewire_edge::base::output::{bytes, plain};
 use tidewire_edge::base::{Progress, Remedy, output};
+use tidewire_store::description::Descriptions;
 use tidewire_store::replication::restore::{Exporter, Part, Selection};
-use tidewire_store::{Store, StoreError, StoreReader};
+use tidewire_store::{DATABASE, Store, StoreError, StoreReader};
 use tidewire_tiers::TIERS;
 
 use super::backup::{backup_json, show_bytes};
@@ -89,6 +90,7 @@ pub fn run(
         Upload { client, progress, sent_bytes: 0, tables: BTreeSet::new(), failure: None };
     upload.run(&exporters, &selection)?;
     warn_of_damage(&upload.client);
+    warn_of_descriptions(&readers, &upload.tables);
 
     if json {
         let mut report = backup_json(backup);
@@ -109,6 +111,28 @@ fn warn_of_damage(client: &Client) {
     let health: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
     if health["damaged_files"].as_u64().is_some_and(|count| count > 0) {
         output::note("the server still has damaged files: stop it and run `tidewire repair`");
+    }
+}
+
+/// Only rows are sent, so the server does not learn what has been declared about them.
+fn warn_of_descriptions(readers: &[StoreReader], restored: &BTreeSet<String>) {
+    let mut described = BTreeSet::new();
+    for reader in readers {
+        let descriptions = Descriptions::read(reader.dir()).unwrap_or_default();
+        let catalog = reader.tables().catalog().clone();
+        for database in catalog.databases.keys().map(String::as_str).chain([DATABASE]) {
+            described.extend(descriptions.tables_of(database));
+        }
+    }
+    described.retain(|table| {
+        restored.iter().any(|title| title == table || title.ends_with(&format!(".{table}")))
+    });
+    if !described.is_empty() {
+        output::note(&format!(
+            "the units and declared machines of {} are not restored into a server: repeat any \
+             ALTER TABLE … SET MACHINE, or restore into a folder with -d",
+            listed(&described)
+        ));
     }
 }
 

@@ -19,6 +19,7 @@ use tidewire_edge::cli::recording::notices::{
 use tidewire_edge::kinds::params::{Declared, usage};
 
 use super::serve_file::ServedFile;
+use crate::cli::recording::file_options::FileOptionsSharingZone;
 use crate::cli::recording::import_cache;
 use crate::kinds::serve;
 use crate::kinds::shared::cluster;
@@ -44,6 +45,8 @@ pub struct Args {
     /// A file to open in the dashboard instead of a recording: CSV, Parquet, MCAP or any other that `import` takes; `-`: standard input
     #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
+    #[command(flatten)]
+    pub file_options: FileOptionsSharingZone,
     #[command(flatten)]
     pub params: serve::Params,
     #[command(flatten)]
@@ -88,13 +91,19 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     StoragePolicy::check_options(&args.params.retention)?;
     cluster::check_options(&args.params.replication)?;
     let source = args.source()?;
+    let mut params = args.params.clone();
+    let FileOptionsSharingZone(mut file_options) = args.file_options.clone();
+    // `--zone` is that of a file's times, or else that of MQTT messages.
     let file = if import_cache::needs_import(source) {
-        Some(ServedFile::open(source, &args.params, json)?)
+        params.mqtt.zone = None;
+        Some(ServedFile::open(source, &file_options, &params, json)?)
     } else {
+        file_options.reading.zone = None;
+        file_options.require_unset()?;
         None
     };
     let dir = file.as_ref().map_or(source, |file| &file.copy.folder);
-    let params = serve::Params { dir: dir.to_owned(), ..args.params.clone() };
+    params.dir = dir.to_owned();
     params.subscription().map_err(usage)?;
     let spec = NodeSpec {
         name: "serve".into(),

@@ -10,6 +10,7 @@ use tidewire_edge::kinds::params::Declared;
 use tidewire_edge::kinds::shared::access::Access;
 
 use crate::cli::analytics::machines;
+use crate::cli::recording::file_options::FileOptions;
 use crate::cli::recording::import_cache::{self, ServedCopy};
 use crate::kinds::serve::Params;
 
@@ -24,7 +25,12 @@ pub struct ServedFile {
 impl ServedFile {
     /// Imports the file, with the names of its machines as tags, so that each has its own line in a
     /// chart.
-    pub fn open(file: &Path, params: &Params, json: bool) -> anyhow::Result<Self> {
+    pub fn open(
+        file: &Path,
+        options: &FileOptions,
+        params: &Params,
+        json: bool,
+    ) -> anyhow::Result<Self> {
         let word = import_cache::import_argument(file);
         if let Some(option) = option_for_recordings(params)? {
             return Err(Usage(format!(
@@ -34,14 +40,11 @@ impl ServedFile {
             .into());
         }
 
-        let tags = machines::guess_columns(file, &[], json)?;
-        if !tags.is_empty() {
-            output::note(&machines::series_note(&tags));
-        }
-        let copy = import_cache::served_copy(file, &tags, json)?;
+        let settings = options.settings();
+        let copy = import_cache::served_copy(file, &settings, json)?;
         let only_table = machines::table_of_file(file, &copy.folder);
         let mut import_arguments = word;
-        for tag in &tags {
+        for tag in &options.tag {
             import_arguments += &format!(" --tag {}", output::shell_word(tag));
         }
         Ok(Self { copy, import_arguments, only_table })

@@ -186,7 +186,7 @@ fn serve(
     let poll = || {
         counts.pace(&store);
         if let Some(error) = importer.take_error() {
-            tracing::warn!("cannot import uploaded snapshots: {error}");
+            tracing::warn!("cannot import what other sites have sent: {error}");
         }
         must_reopen() || cluster_failure().is_some()
     };

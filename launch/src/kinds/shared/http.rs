@@ -21,6 +21,7 @@ use tidewire_server::{Listener, MetricSource, Server, ServerOptions, TlsFiles};
 use tidewire_store::Store;
 
 use super::alerts::AlertSetup;
+use super::fleet::RecordedFleet;
 use super::rerun::Rerun;
 use super::rules::RowRules;
 
@@ -116,7 +117,8 @@ impl HttpListener {
 
         // The commands that the dashboard shows must work in any folder.
         let dir = std::path::absolute(store.dir())?;
-        let listener = self.listener.with_snapshots(Box::new(move |point, times| {
+        let listener = self.listener.with_fleet(Arc::new(RecordedFleet(dir.clone())));
+        let listener = listener.with_snapshots(Box::new(move |point, times| {
             let found = snapshots::of_incident(&dir, point, &times)?;
             Ok(found.iter().map(|snapshot| snapshots::object(snapshot, &dir)).collect())
         }));

@@ -4,6 +4,7 @@
 pub mod alerts;
 pub mod cluster;
 pub mod database;
+pub mod fleet;
 pub mod http;
 pub mod import;
 pub mod metrics;

@@ -54,8 +54,23 @@ pub fn export(
     selection: &Export,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Exported, FilesError> {
+    export_points(reader, path, selection, None, progress)
+}
+
+/// Does [`export`] for the samples of some collection points, or of all.
+///
+/// # Errors
+/// Those of [`export`].
+#[doc(hidden)]
+pub fn export_points(
+    reader: &StoreReader,
+    path: &Path,
+    selection: &Export,
+    points: Option<&[String]>,
+    progress: &mut dyn FnMut(u64),
+) -> Result<Exported, FilesError> {
     let topics = selected_topics(reader, selection);
-    let (exported, _) = write_mcap(reader, path, &topics, selection, progress)?;
+    let (exported, _) = write_mcap(reader, path, &topics, selection, points, progress)?;
     Ok(exported)
 }
 
@@ -68,6 +83,21 @@ pub fn export_bag(
     reader: &StoreReader,
     dir: &Path,
     selection: &Export,
+    progress: &mut dyn FnMut(u64),
+) -> Result<Exported, FilesError> {
+    export_bag_of_points(reader, dir, selection, None, progress)
+}
+
+/// Does [`export_bag`] for the samples of some collection points, or of all.
+///
+/// # Errors
+/// Those of [`export_bag`].
+#[doc(hidden)]
+pub fn export_bag_of_points(
+    reader: &StoreReader,
+    dir: &Path,
+    selection: &Export,
+    points: Option<&[String]>,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Exported, FilesError> {
     let mut topics = selected_topics(reader, selection);
@@ -87,7 +117,7 @@ pub fn export_bag(
     let bag_name = dir.file_name().map_or("bag".into(), |name| name.to_string_lossy());
     let file_name = format!("{bag_name}_0.mcap");
     let (mut exported, metadata) =
-        write_mcap(reader, &dir.join(&file_name), &topics, selection, progress)?;
+        write_mcap(reader, &dir.join(&file_name), &topics, selection, points, progress)?;
     let yaml_path = dir.join("metadata.yaml");
     tidewire_log::output::write(&yaml_path, metadata.to_yaml(&file_name))
         .map_err(FilesError::io("write", &yaml_path))?;
@@ -119,6 +149,7 @@ fn write_mcap(
     path: &Path,
     topics: &[String],
     selection: &Export,
+    points: Option<&[String]>,
     progress: &mut dyn FnMut(u64),
 ) -> Result<(Exported, BagMetadata), FilesError> {
     // Both lists have the order of `topics`.
@@ -138,8 +169,8 @@ fn write_mcap(
 
     let mut exported = Exported::default();
     let mut left_out_counts: BTreeMap<(String, &str), u64> = BTreeMap::new();
-    let mut merged = reader.merged_at(topics, None, selection.start, selection.end)?;
-    let mut latched = latched_samples(reader, &metas, selection.start)?.into_iter();
+    let mut merged = reader.merged_at(topics, points, selection.start, selection.end)?;
+    let mut latched = latched_samples(reader, &metas, points, selection.start)?.into_iter();
     // The two are not chained, because the loop has to ask `merged` for the type of each sample.
     while let Some(item) = latched.next().map(Ok).or_else(|| merged.next()) {
         let (topic_index, sample) = item?;
@@ -201,11 +232,29 @@ fn why_left_out(info: &SampleInfo) -> Option<&'static str> {
     is_too_early.then_some("MCAP has no times before 1970")
 }
 
+/// The last sample before `end` of each writer of some collection points.
+fn latest_of_points(
+    reader: &StoreReader,
+    topic: &TopicMeta,
+    points: &[String],
+    end: i64,
+) -> Result<Vec<Sample>, FilesError> {
+    let mut latest: Vec<Sample> = Vec::new();
+    for (_, sample) in reader.merged_at(&[&topic.name], Some(points), None, Some(end))?.flatten() {
+        if sample.info.state == InstanceState::Alive {
+            latest.retain(|earlier| earlier.info.writer != sample.info.writer);
+            latest.push(sample);
+        }
+    }
+    Ok(latest)
+}
+
 /// Returns the state of the latched ROS 2 topics at the start, as if it was received then. Each
 /// sample comes with the index of its topic.
 fn latched_samples(
     reader: &StoreReader,
     metas: &[Option<Arc<TopicMeta>>],
+    points: Option<&[String]>,
     start: Option<i64>,
 ) -> Result<Vec<(usize, Sample)>, FilesError> {
     let Some(start) = start else { return Ok(Vec::new()) };
@@ -213,7 +262,11 @@ fn latched_samples(
     for (topic_index, meta) in metas.iter().enumerate() {
         let Some(meta) = meta else { continue };
         if meta.is_ros() && meta.is_latched() {
-            for mut sample in reader.latest(meta, None, Some(start))? {
+            let latest = match points {
+                None => reader.latest(meta, None, Some(start))?,
+                Some(points) => latest_of_points(reader, meta, points, start)?,
+            };
+            for mut sample in latest {
                 sample.info.reception_time = sample.info.reception_time.max(start);
                 samples.push((topic_index, sample));
             }

@@ -31,6 +31,7 @@ mod protobuf;
 mod records;
 mod register;
 mod schema;
+mod split;
 mod sqlite;
 
 use std::fs::File;
@@ -42,7 +43,7 @@ use tidewire_text::{is_packed, unpack};
 
 pub use bag::is_bag;
 pub use earlier::EarlierDefinition;
-pub use export::{Export, Exported, export, export_bag};
+pub use export::{Export, Exported, export, export_bag, export_bag_of_points, export_points};
 pub use sqlite::{SQLITE_MAGIC, SQLITE_SIDECAR_SUFFIXES, sqlite_sidecar_path};
 
 use crate::{Access, FilesError, Import, Imported};

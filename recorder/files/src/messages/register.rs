@@ -226,8 +226,11 @@ pub fn writer_origin(writer: Guid) -> (FileIdentity, u16) {
     (identity, u16::from_be_bytes([high, low]))
 }
 
-/// Names a collection point after a file or folder, up to the first dot.
+/// Names a collection point after a file or folder, up to the first dot. All files of a split
+/// recording get the name of its first one, since they are of one machine.
 fn point_from_path(path: &Path) -> Arc<str> {
+    let first_file = super::split::first_file(path);
+    let path = first_file.as_deref().unwrap_or(path);
     let name = match path.file_name() {
         Some(_) => bag::base_name(path),
         // `.` has a name as well.

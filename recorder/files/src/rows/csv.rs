@@ -24,7 +24,7 @@ const NO_LINE_END: &str = "the last line has no line end: if the file was still 
     its last value may lack digits";
 
 pub fn read(path: &Path, settings: &Settings, sink: &mut RowSink<'_>) -> Result<(), ReadAbort> {
-    let mut reading = Reading::open(path, &settings.reading)?;
+    let mut reading = Reading::open_with_header(path, &settings.reading, settings.header_line)?;
     let mut import = CsvImport::new(path, &mut reading, settings, sink)?;
     let footer_note = reading.each(&mut |line| match line {
         Line::Row(row, texts) => import.add_row(&row, texts, sink),
@@ -72,6 +72,7 @@ impl CsvImport {
         sink.notes.extend_from_slice(reading.guesses());
 
         let decimal_columns = declare_decimals(path, reading, &columns, settings, sink)?;
+        declare_units(reading, &columns, sink)?;
         let timestamp_columns = declare_timestamps(reading, &columns, sink);
         let candidates = quality_candidates(reading, &columns, settings)?;
         let qualities = QualityFilter::new(&candidates, &columns, sink);
@@ -272,6 +273,24 @@ fn declare_decimals(
         }
     }
     Ok(decimals)
+}
+
+fn declare_units(
+    reading: &Reading,
+    columns: &[FileColumn],
+    sink: &mut RowSink<'_>,
+) -> Result<(), RowsError> {
+    for (source, column) in reading.columns().iter().zip(columns) {
+        // Where only the units tell two columns apart, they stay in their names.
+        let has_unit_in_name = column.name != source.stem();
+        if let Some(unit) = &source.unit
+            && source.kind == Kind::Number
+            && !has_unit_in_name
+        {
+            sink.declare_unit(column, unit)?;
+        }
+    }
+    Ok(())
 }
 
 /// Declares the fields that hold times, and returns the indices of those that the table accepts.

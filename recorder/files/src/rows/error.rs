@@ -46,6 +46,8 @@ pub(super) enum ReadAbort {
     /// Time goes backwards in a series: to detect rows of equal times, the import must restart and
     /// remember all times.
     TimeWentBack,
+    /// The search for tags has seen enough rows.
+    Surveyed,
     Failed(RowsError),
 }
 

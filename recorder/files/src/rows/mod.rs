@@ -2,10 +2,10 @@
 //! MDF 4 and Rerun's.
 //!
 //! `kind` detects the format. `csv`, `json`, `arrow`, `points`, `influx`, `xlsx`, `mdf` and `rerun`
-//! read one format each, `sink` writes the rows to the store, and `events` gives those of equal
-//! times reproducible arrival numbers. So importing a file again changes nothing. `conflicts` and
-//! `import_log` detect imports that would change something: files of another device, and files that
-//! are read differently than before.
+//! read one format each, `tags` finds the columns that name machines, `sink` writes the rows to the
+//! store, and `events` gives those of equal times reproducible arrival numbers. So importing a file
+//! again changes nothing. `conflicts` and `import_log` detect imports that would change something:
+//! files of another device, and files that are read differently than before.
 //!
 //! ```
 //! use tidewire_files::rows::{Options, import};
@@ -46,6 +46,7 @@ mod rejects;
 mod rerun;
 mod sink;
 mod survey;
+mod tags;
 mod times;
 mod typed;
 pub(crate) mod xlsx;
@@ -61,6 +62,8 @@ pub use options::{Options, Settings};
 pub use rejects::{Rejected, Rejects};
 #[doc(hidden)]
 pub use survey::Survey;
+#[doc(hidden)]
+pub use tags::{FOUND_TAG, series_note};
 
 use crate::archive::InputFile;
 use crate::{Access, file_name};
@@ -147,6 +150,11 @@ pub(crate) fn import_input(
     let path = input.path;
     settings.check(kind).map_err(|error| RowsError::file(path, error))?;
     let table = TableName::new(settings.table.as_ref().unwrap_or(&input.stem).clone());
+    let found_tags = tags::find(input, kind, store, &table, settings, progress);
+    let mut settings = settings.clone();
+    settings.options.tags.extend(found_tags.all);
+    let settings = &settings;
+
     let rejects = RejectLog::new(&input.name, rejects);
     let mut sink = RowSink::new(path, store, access, table, settings, rejects, progress);
 
@@ -160,9 +168,14 @@ pub(crate) fn import_input(
         Ok(()) => {}
         Err(ReadAbort::Failed(error)) => return Err(error),
         Err(ReadAbort::TimeWentBack) => unreachable!("its times are remembered"),
+        Err(ReadAbort::Surveyed) => unreachable!("this sink stores its rows"),
     }
 
     sink.facts.insert(0, ("format", kind.name().to_owned()));
+    if !found_tags.guessed.is_empty() {
+        sink.notes.push(series_note(&found_tags.guessed));
+    }
+    sink.facts.extend(found_tags.guessed.into_iter().map(|tag| (FOUND_TAG, tag)));
     sink.finish()
 }
 

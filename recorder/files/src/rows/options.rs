@@ -33,6 +33,13 @@ pub struct Settings {
     pub sheet: Option<String>,
     /// The database for line protocol, JSON points and annotated CSV.
     pub database: Option<String>,
+    /// The line of a CSV file or sheet that has the names of the columns, from 1.
+    pub header_line: Option<u64>,
+    /// Without any `tags`, a new table gets the columns that name machines as tags, and an existing
+    /// one keeps those that it has.
+    pub finds_tags: bool,
+    /// Columns that are found to be tags even if the file has only one value of them.
+    pub likely_tags: Vec<String>,
 }
 
 /// An option that the file's format would ignore.
@@ -40,6 +47,8 @@ pub struct Settings {
 pub(super) enum InapplicableOption {
     #[error("`--missing` and `--text` are for CSV files")]
     MissingOrText,
+    #[error("`--header` is for CSV and Excel files")]
+    Header,
     #[error("`--exact` is for CSV, Excel, JSON lines, Parquet and Arrow")]
     Exact,
     #[error("`--db` is for line protocol and other files of InfluxDB")]
@@ -51,6 +60,9 @@ impl Settings {
         let has_csv_options = !self.reading.missing.is_empty() || !self.reading.text.is_empty();
         if has_csv_options && kind != Kind::Csv {
             return Err(InapplicableOption::MissingOrText);
+        }
+        if self.header_line.is_some() && kind != Kind::Csv {
+            return Err(InapplicableOption::Header);
         }
         let has_points = matches!(kind, Kind::Lines | Kind::Points | Kind::AnnotatedCsv);
         if !self.exact.is_empty() && (has_points || matches!(kind, Kind::Mdf | Kind::Rerun)) {

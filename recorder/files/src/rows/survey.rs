@@ -7,10 +7,12 @@
 
 use std::collections::HashMap;
 
-use tidewire_csv::{Cell, Kind};
+use tidewire_csv::{Cell, Kind, LABELS, is_bookkeeping};
 
 /// A column with more different values names no machines.
 const MAX_NAMES: usize = 10_000;
+/// Fewer consecutive numbers may be those of machines.
+const MIN_SWEEP: u64 = 100;
 /// On average a machine has at least so many rows.
 const MIN_ROWS: usize = 5;
 /// Rows share their times by design if one in so many does.
@@ -64,6 +66,13 @@ impl NameCandidate {
         let next_code = self.codes_by_value.len();
         self.codes.push(*self.codes_by_value.entry(text).or_insert(next_code));
         self.codes_by_value.len() <= MAX_NAMES
+    }
+
+    /// Whether it counts through many numbers without a gap, as the angles of a scan do.
+    fn is_sweep(&self) -> bool {
+        let numbers = || self.codes_by_value.keys().filter_map(|text| text.parse::<i64>().ok());
+        let span = numbers().min().zip(numbers().max()).map(|(low, high)| high.abs_diff(low));
+        span.is_some_and(|span| span >= MIN_SWEEP && span < self.codes_by_value.len() as u64)
     }
 
     fn has_machine_title(&self) -> bool {
@@ -136,17 +145,20 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// The `point_column` names machines for certain. Only a column whose name `is_eligible` may be
-    /// another.
+    /// The `point_column` names machines for certain. Labels of anomalies, time stamps and sequence
+    /// numbers never do.
     pub fn new<'a>(
         columns: impl Iterator<Item = (&'a str, Kind)>,
         point_column: Option<usize>,
-        is_eligible: fn(&str) -> bool,
     ) -> Self {
         let mut candidates = Vec::new();
         let mut measurements = Vec::new();
         for (column, (name, kind)) in columns.enumerate() {
-            if is_eligible(name) && !SUBSECOND_TITLES.contains(&name.to_lowercase().as_str()) {
+            let title = name.to_lowercase();
+            let is_excluded = LABELS.contains(&title.as_str())
+                || SUBSECOND_TITLES.contains(&title.as_str())
+                || is_bookkeeping(name);
+            if !is_excluded {
                 candidates.push(NameCandidate {
                     column,
                     name: name.to_owned(),
@@ -168,6 +180,11 @@ impl Survey {
         for MeasuredColumn { column, values } in &mut self.measurements {
             values.push(if let Cell::Number(value) = cells[*column] { value } else { f64::NAN });
         }
+    }
+
+    /// Whether any column but the point column may still name machines.
+    pub fn has_candidates(&self) -> bool {
+        self.candidates.iter().any(|candidate| Some(candidate.column) != self.point_column)
     }
 
     /// Returns the columns that appear to tell machines apart, other than the point column. Those
@@ -229,7 +246,7 @@ impl Survey {
 
         let mut useful = Vec::new();
         for (index, candidate) in self.candidates.iter().enumerate() {
-            if !candidate.is_text && !shares_times {
+            if !candidate.is_text && (!shares_times || candidate.is_sweep()) {
                 continue;
             }
             let after = self.disorder(&candidate.divide(series));

@@ -25,6 +25,7 @@ use self::complete::NameCompleter;
 use self::shell::Shell;
 use self::source::{QuerySource, SourceArgs};
 use super::{Format, clean_up_on_signals};
+use crate::cli::recording::file_options::FileOptions;
 
 /// A terminal shows at most this many rows of a result.
 const MAX_TERMINAL_ROWS: usize = 1000;
@@ -44,10 +45,12 @@ pub struct Args {
     /// Format of results
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
+    #[command(flatten)]
+    pub file_options: FileOptions,
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let source = args.source_args.open(json)?;
+    let source = args.source_args.open(&args.file_options, json)?;
     let is_interactive = io::stdin().is_terminal() && io::stdout().is_terminal();
     if let QuerySource::Folder(engine) = &source {
         // At a terminal Ctrl-C stops a statement only.

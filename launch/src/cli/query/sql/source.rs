@@ -13,6 +13,7 @@ use tidewire_graph::parse_size;
 use tidewire_query::{Engine, Format, QueryError, Table};
 use tokio::sync::oneshot;
 
+use crate::cli::recording::file_options::FileOptions;
 use crate::cli::recording::import_cache;
 use crate::recording::WHOLE_RECORDING;
 
@@ -53,7 +54,10 @@ pub enum QuerySource {
 
 impl SourceArgs {
     /// Opens the recording, or creates a client for the server.
-    pub fn open(&self, json: bool) -> anyhow::Result<QuerySource> {
+    pub fn open(&self, file_options: &FileOptions, json: bool) -> anyhow::Result<QuerySource> {
+        if !self.dir.as_deref().is_some_and(import_cache::needs_import) {
+            file_options.require_unset()?;
+        }
         if let Some(server) = &self.server {
             let options = ClientOptions {
                 server: server.clone(),
@@ -73,7 +77,7 @@ impl SourceArgs {
 
         // Without a server, the parser requires a folder.
         let dir = self.dir.clone().unwrap_or_default();
-        let dir = import_cache::folder(&dir, json)?;
+        let dir = import_cache::folder_as(&dir, &file_options.settings(), json)?;
         let engine = match self.memory {
             Some(memory) => Engine::open_with(&dir, WHOLE_RECORDING.with_memory(memory)),
             None => Engine::open_with(&dir, WHOLE_RECORDING),

@@ -28,6 +28,9 @@ pub struct Args {
     /// Only this topic or table, or those that match a pattern such as '/arm/*' (repeatable)
     #[arg(long, visible_alias = "table", value_name = "TOPIC")]
     pub topic: Vec<String>,
+    /// Only the samples and rows of this robot, whose collection points are NAME or NAME/…
+    #[arg(long, value_name = "NAME", conflicts_with = "sql")]
+    pub robot: Option<String>,
     /// Write the result of this SQL query
     #[arg(long, value_name = "STATEMENT", conflicts_with_all = ["topic", "from", "to", "order"])]
     pub sql: Option<String>,

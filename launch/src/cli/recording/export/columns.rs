@@ -1,7 +1,7 @@
 //! Tells the columns of an exported table apart that need more than their values to be imported
-//! again: *tags*, which identify a series, and exact decimals.
+//! again: *tags*, which identify a series, exact decimals, and fields with a unit.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tidewire_query::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
@@ -16,6 +16,24 @@ pub fn with_tags_marked(schema: &SchemaRef, tags: &BTreeSet<String>) -> SchemaRe
         let mut field = Field::clone(field);
         if tags.contains(field.name()) {
             field.metadata_mut().insert(COLUMN_TYPE_KEY.to_owned(), TAG_COLUMN_TYPE.to_owned());
+        }
+        field
+    });
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+/// The same columns with their units: as metadata, or `in_names` for a format that has none.
+pub fn with_units(
+    schema: &SchemaRef,
+    units: &BTreeMap<String, String>,
+    in_names: bool,
+) -> SchemaRef {
+    let fields = schema.fields().iter().map(|field| {
+        let mut field = Field::clone(field);
+        match units.get(field.name()) {
+            Some(unit) if in_names => field.set_name(format!("{} [{unit}]", field.name())),
+            Some(unit) => drop(field.metadata_mut().insert("unit".to_owned(), unit.clone())),
+            None => {}
         }
         field
     });

@@ -2,12 +2,16 @@
 //!
 //! Each sample becomes a *message*. Tables have no place in the format, and are left out.
 
+use std::collections::BTreeSet;
+
 use anyhow::Context;
 use serde_json::json;
+use tidewire_bus::origin::is_at;
 use tidewire_edge::base::output::count;
 use tidewire_edge::base::{Progress, output};
 use tidewire_files::Export;
-use tidewire_store::StoreReader;
+use tidewire_qos::names::ROS_GRAPH;
+use tidewire_store::{StoreReader, TopicSummary};
 
 use super::args::Args;
 use super::patterns;
@@ -20,11 +24,21 @@ pub fn export(args: &Args, json: bool) -> anyhow::Result<()> {
     let reader = args.open_recording()?;
     let recorded = reader.topics();
     let names: Vec<&str> = recorded.iter().map(|topic| &*topic.meta.name).collect();
-    let selection = Export { topics: patterns::expand(&args.topic, &names)?, start, end };
+    let mut topics = patterns::expand(&args.topic, &names)?;
+    let points = args.robot.as_deref().map(|robot| points_of(robot, &recorded)).transpose()?;
+    if let Some(points) = points.as_ref().filter(|_| topics.is_empty()) {
+        // The file gets no channels for the topics of other robots.
+        let own =
+            recorded.iter().filter(|topic| topic.points.iter().any(|point| points.contains(point)));
+        topics =
+            own.map(|topic| topic.meta.name.clone()).filter(|name| name != ROS_GRAPH).collect();
+    }
+    let selection = Export { topics, start, end };
 
-    let export = if args.bag { tidewire_files::export_bag } else { tidewire_files::export };
+    let export =
+        if args.bag { tidewire_files::export_bag_of_points } else { tidewire_files::export_points };
     let mut progress = Progress::new(json);
-    let written = export(&reader, file, &selection, &mut |written| {
+    let written = export(&reader, file, &selection, points.as_deref(), &mut |written| {
         progress.show(|| format!("{} messages", count(written)));
     });
     progress.clear();
@@ -56,6 +70,17 @@ pub fn export(args: &Args, json: bool) -> anyhow::Result<()> {
         ));
     }
     Ok(())
+}
+
+fn points_of(robot: &str, recorded: &[TopicSummary]) -> anyhow::Result<Vec<String>> {
+    let all = recorded.iter().flat_map(|topic| &topic.points);
+    let points: BTreeSet<String> = all.filter(|point| is_at(robot, point)).cloned().collect();
+    if points.is_empty() {
+        anyhow::bail!(
+            "the recording has nothing of a robot {robot:?}: `tidewire info` lists its collection points"
+        );
+    }
+    Ok(points.into_iter().collect())
 }
 
 fn warn_of_missing_schemas(args: &Args, reader: &StoreReader) {

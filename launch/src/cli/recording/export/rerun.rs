@@ -14,6 +14,11 @@ use crate::recording::WHOLE_RECORDING;
 
 /// Writes the file, and says what it holds and lacks.
 pub fn export(args: &Args, json: bool) -> anyhow::Result<()> {
+    if args.robot.is_some() {
+        anyhow::bail!(
+            "an .rrd file has all robots: export one to an .mcap file, which Rerun opens too"
+        );
+    }
     let reader = args.open_recording()?;
     let file = &args.output;
     let (from, to) = args.period.range.times()?;

@@ -11,12 +11,14 @@ use serde_json::json;
 use tidewire_edge::base::output::count;
 use tidewire_edge::base::{Progress, error, output};
 use tidewire_files::Draft;
+use tidewire_query::arrow::array::{RecordBatch, RecordBatchOptions};
 use tidewire_query::arrow::datatypes::Schema;
 use tidewire_query::{Engine, ReadScope, TableHandle};
 use tidewire_store::Order;
+use tidewire_store::description::Descriptions;
 
 use super::args::Args;
-use super::columns::{is_decimal, with_tags_marked};
+use super::columns::{is_decimal, with_tags_marked, with_units};
 use super::encode::{Format, RowWriter};
 use super::patterns;
 use crate::recording::WHOLE_RECORDING;
@@ -131,13 +133,19 @@ fn write(
 
     let schema = with_tags_marked(query.schema(), &tags);
     let measurement = source.map_or_else(|| "answer".to_owned(), TableHandle::measurement);
-    let mut writer = RowWriter::new(format, draft.file().try_clone()?, &schema, &measurement)
+    let descriptions = Descriptions::read(&args.dir).unwrap_or_default();
+    let units = source.map(|source| source.units(&descriptions)).unwrap_or_default();
+    let file_schema = with_units(&schema, &units, format == Format::Csv);
+    let mut writer = RowWriter::new(format, draft.file().try_clone()?, &file_schema, &measurement)
         .with_context(cannot_write)?;
     let mut rows = 0;
     let mut left_out = 0;
     while let Some(batch) = runtime.block_on(query.next())? {
         rows += batch.num_rows() as u64;
-        left_out += writer.write(&batch.with_schema(schema.clone())?).with_context(cannot_write)?;
+        let counted = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+        let columns = batch.columns().to_vec();
+        let batch = RecordBatch::try_new_with_options(file_schema.clone(), columns, &counted)?;
+        left_out += writer.write(&batch).with_context(cannot_write)?;
         progress.show(|| format!("{}: {} rows", file.display(), count(rows)));
     }
 
@@ -177,6 +185,9 @@ fn statement(source: Option<&TableHandle>, args: &Args, format: Format) -> anyho
     if let Some(to) = to {
         conditions.push(format!("time < to_timestamp_nanos({to})"));
     }
+    if let Some(robot) = &args.robot {
+        conditions.push(robot_condition(source, robot)?);
+    }
     let filter = if conditions.is_empty() {
         String::new()
     } else {
@@ -187,6 +198,15 @@ fn statement(source: Option<&TableHandle>, args: &Args, format: Format) -> anyho
     let lists = !source.is_topic() && matches!(format, Format::Parquet | Format::Arrow);
     let name = output::quoted(source.name());
     Ok(format!("SELECT * FROM {name}{filter} ORDER BY time SETTINGS lists = {lists}"))
+}
+
+/// A table without collection points has no row of any robot.
+fn robot_condition(source: &TableHandle, robot: &str) -> anyhow::Result<String> {
+    if !source.is_topic() && !source.tags()?.iter().any(|tag| tag == "point") {
+        return Ok("false".to_owned());
+    }
+    let robot = robot.replace('\'', "''");
+    Ok(format!("(point = '{robot}' OR starts_with(point, '{robot}/'))"))
 }
 
 /// The options with which `tidewire import` gets the tags and decimals of a file back.

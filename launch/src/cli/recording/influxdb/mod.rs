@@ -99,9 +99,9 @@ fn check_args(args: &import::Args) -> Result<InfluxUrl, Usage> {
     let url = InfluxUrl::parse(&address.to_string_lossy())?;
     let for_files = [
         ("--table", args.table.is_some()),
-        ("--tag", !args.tag.is_empty()),
+        ("--tag", !args.file_options.tag.is_empty()),
         ("--events", args.events),
-        ("--exact", !args.exact.is_empty()),
+        ("--exact", !args.file_options.exact.is_empty()),
         ("--rules", args.rules.is_some()),
         ("--rejected", args.rejected.is_some()),
     ];

@@ -14,13 +14,16 @@ use tidewire_files::{FileImport, Import, ImportError, Imported, Report};
 use crate::kinds::csv::CsvFormat;
 
 /// The options of `tidewire import` that say how a file is read.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ImportOptions {
     pub point: Option<String>,
     pub types: Vec<PathBuf>,
     pub table: Option<String>,
+    /// An empty name asks for no tags. Without any name, they are found from the rows.
     pub tags: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub header: Option<u64>,
     pub events: bool,
     pub exact: Vec<String>,
     pub sheet: Option<String>,
@@ -33,10 +36,12 @@ impl ImportOptions {
     pub fn for_rows(&self) -> Settings {
         let mut settings = Settings::from(rows::Options {
             table: self.table.clone(),
-            tags: self.tags.clone(),
+            tags: self.tags.iter().filter(|tag| !tag.is_empty()).cloned().collect(),
             replace: self.replace,
             reading: self.reading.options(),
         });
+        settings.finds_tags = self.tags.is_empty();
+        settings.header_line = self.header;
         settings.events = self.events;
         settings.exact.clone_from(&self.exact);
         settings.sheet.clone_from(&self.sheet);

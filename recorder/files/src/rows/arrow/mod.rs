@@ -99,6 +99,12 @@ impl<'a> ArrowImport<'a> {
         sink.facts.push(common::tags_fact(stored.map(|index| &columns[index])));
 
         let wide_decimals = declare_decimals(&arrays, &columns, times.columns(), settings, sink);
+        for (NamedArray { name, .. }, column) in arrays.iter().zip(&columns) {
+            let field = schema.field_with_name(name).ok();
+            if let Some(unit) = field.and_then(|field| field.metadata().get("unit")) {
+                sink.declare_unit(column, unit)?;
+            }
+        }
         let conversions = choose_conversions(&arrays, &columns, times.columns(), sink);
         let candidates = quality_candidates(&arrays, &columns).map_err(unreadable)?;
         let qualities = QualityFilter::new(&candidates, &columns, sink);

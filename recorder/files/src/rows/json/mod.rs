@@ -1,4 +1,5 @@
-//! Imports JSON lines, or an array of objects. Each object is a row, and each *member* a column.
+//! Imports JSON lines, or an array of objects, which may be in a `wrapper`. Each object is a row,
+//! and each *member* a column.
 //!
 //! The file is opened twice. A `sample` of its first objects shows the time and the types, as in a
 //! CSV file. Then all objects are imported, and a member gets its column when it first appears.
@@ -10,6 +11,7 @@ mod number;
 mod object;
 mod sample;
 mod stream;
+mod wrapper;
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -64,6 +66,9 @@ pub fn read(path: &Path, settings: &Settings, sink: &mut RowSink<'_>) -> Result<
         Ok(ControlFlow::Continue(()))
     })?;
     import.report(sink);
+    if let Some(list) = stream::wrapped_list(path, settings)? {
+        sink.notes.push(format!("the rows are those of `{}`, and the rest is left out", list.name));
+    }
     Ok(())
 }
 

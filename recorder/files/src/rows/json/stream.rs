@@ -10,9 +10,11 @@ use std::path::Path;
 
 use serde::de::{Deserializer, Error, SeqAccess, Visitor};
 use serde_json::Value as Json;
+use tidewire_line::non_numbers::json_with_nulls;
 use tidewire_text::{Stream, unpack};
 
 use super::JsonRowError;
+use super::wrapper::{self, WrappedList};
 use crate::rows::error::ReadAbort;
 use crate::rows::{Options, RowsError};
 
@@ -32,14 +34,27 @@ pub fn visit_values(
     options: &Options,
     visit: &mut ValueVisitor<'_>,
 ) -> Result<(), ReadAbort> {
+    let mut text = open(path, options)?;
+    if let Some(list) = wrapped_list(path, options)? {
+        let skipped = std::io::copy(&mut text.by_ref().take(list.start), &mut std::io::sink());
+        skipped.map_err(|error| RowsError::file(path, error))?;
+    }
+
+    let is_array = begins_with_array(&mut text).map_err(|error| RowsError::file(path, error))?;
+    if is_array { visit_array(text, visit) } else { visit_lines(path, text, visit) }
+}
+
+/// The list of rows, if the file is one object that has them.
+pub fn wrapped_list(path: &Path, options: &Options) -> Result<Option<WrappedList>, RowsError> {
+    Ok(wrapper::find_list(open(path, options)?))
+}
+
+fn open(path: &Path, options: &Options) -> Result<impl BufRead + use<>, RowsError> {
     let file = File::open(path).and_then(unpack).map_err(RowsError::io("open", path))?;
     let encoding = &options.reading.encoding;
     let encoding = (!encoding.is_empty()).then_some(&**encoding);
     let decoded = Stream::new(file, encoding).map_err(|error| RowsError::file(path, error))?;
-    let mut text = BufReader::new(decoded);
-
-    let is_array = begins_with_array(&mut text).map_err(|error| RowsError::file(path, error))?;
-    if is_array { visit_array(text, visit) } else { visit_lines(path, text, visit) }
+    Ok(BufReader::new(decoded))
 }
 
 /// Peeks at the first byte that is not white space.
@@ -91,7 +106,12 @@ fn visit_lines(
             return Err(RowsError::at_line(path, line, TOO_LARGE).into());
         }
 
-        let parsed = serde_json::from_str(text).map_err(JsonRowError::InvalidLine);
+        // Python writes a missing number as `NaN`, which is no JSON.
+        let parsed = serde_json::from_str(text)
+            .or_else(|error| {
+                json_with_nulls(text).map_or(Err(error), |text| serde_json::from_str(&text))
+            })
+            .map_err(JsonRowError::InvalidLine);
         if visit(line, text, parsed)?.is_break() {
             break;
         }

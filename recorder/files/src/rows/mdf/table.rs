@@ -12,11 +12,10 @@ use super::clock::MeasurementClock;
 use super::conversion::{ChannelValue, ConversionRule, ValueConversion};
 use super::error::MdfError;
 use super::group::{ChannelGroup, LoadedRecord};
+use crate::rows::RowsError;
 use crate::rows::common;
 use crate::rows::error::ReadAbort;
 use crate::rows::sink::{FileColumn, RowSink};
-
-const MAX_LISTED_UNITS: usize = 20;
 
 /// Imports the records of a group, and returns how many could be read. If one cannot,
 /// `group.damage` has the reason afterwards.
@@ -38,8 +37,8 @@ pub fn import(
     };
     let value_channels: Vec<usize> =
         (0..group.channels.len()).filter(|index| *index != time_channel).collect();
-    sink.notes.extend(loss_notes(group, table, &value_channels));
-    let columns = table_columns(group, &value_channels, tags);
+    sink.notes.extend(loss_notes(group, table));
+    let columns = declare_columns(group, &value_channels, tags, sink)?;
     sink.check_tags(&columns)?;
 
     let mut row = RecordRow {
@@ -67,7 +66,7 @@ pub fn import(
     Ok(count)
 }
 
-/// One record at a time, with a cell for each of the [`table_columns`].
+/// One record at a time, with a cell for each of the columns of [`declare_columns`].
 struct RecordRow {
     time_channel: usize,
     value_channels: Vec<usize>,
@@ -115,26 +114,30 @@ fn table_value(cell: &ChannelValue) -> Option<Value<'_>> {
     }
 }
 
-fn table_columns(
+/// Returns the columns of the table, and declares their units.
+fn declare_columns(
     group: &ChannelGroup,
     value_channels: &[usize],
     tags: &[String],
-) -> Vec<FileColumn> {
+    sink: &mut RowSink<'_>,
+) -> Result<Vec<FileColumn>, RowsError> {
     let mut names = UniqueNames::default();
     let mut columns = Vec::new();
     for &index in value_channels {
         let channel = &group.channels[index];
         let name = names.claim(&common::column_name(&channel.name, index));
-        columns.push(FileColumn { name: name.clone(), is_tag: tags.contains(&channel.name) });
+        let column = FileColumn { name: name.clone(), is_tag: tags.contains(&channel.name) };
+        sink.declare_unit(&column, &channel.unit)?;
+        columns.push(column);
         if channel.conversion.gives_labels_and_numbers() {
             columns.push(FileColumn::field(names.claim(&format!("{name}_text"))));
         }
     }
-    columns
+    Ok(columns)
 }
 
 /// Says what a table lacks of its group.
-fn loss_notes(group: &ChannelGroup, table: &str, value_channels: &[usize]) -> Vec<String> {
+fn loss_notes(group: &ChannelGroup, table: &str) -> Vec<String> {
     let mut notes = Vec::new();
     if !group.left_out.is_empty() {
         notes.push(format!("`{table}`: channels that are left out: {}", group.left_out.join(", ")));
@@ -144,19 +147,6 @@ fn loss_notes(group: &ChannelGroup, table: &str, value_channels: &[usize]) -> Ve
             let name = &channel.name;
             notes.push(format!("`{table}`: `{name}` is imported as stored, without {what}"));
         }
-    }
-
-    let mut units: Vec<String> = value_channels
-        .iter()
-        .map(|index| &group.channels[*index])
-        .filter(|channel| !channel.unit.is_empty())
-        .map(|channel| format!("`{}` {}", channel.name, channel.unit))
-        .collect();
-    if !units.is_empty() {
-        let more = if units.len() > MAX_LISTED_UNITS { ", …" } else { "" };
-        units.truncate(MAX_LISTED_UNITS);
-        let units = units.join(", ");
-        notes.push(format!("`{table}`: a table keeps no units; they are {units}{more}"));
     }
     notes
 }

@@ -13,8 +13,19 @@ use crate::rows::sink::FileColumn;
 
 /// The name of a status column ends like this. If a value has several, the first that holds
 /// qualities counts.
-const STATUS_SUFFIXES: [&str; 7] =
-    ["opcquality", "qualitycode", "dataquality", "statuscode", "quality", "qualität", "status"];
+const STATUS_SUFFIXES: [&str; 8] = [
+    "opcquality",
+    "qualitycode",
+    "dataquality",
+    "statuscode",
+    "quality",
+    "qualität",
+    "status",
+    VALIDITY,
+];
+
+/// The logs of WinCC call it so, beside `VarName` and `VarValue`.
+const VALIDITY: &str = "validity";
 
 /// A column with more distinct cells is judged by these.
 const MAX_DISTINCT_CELLS: usize = 256;
@@ -27,6 +38,8 @@ pub struct QualityCandidate {
     pub(super) value_column: usize,
     /// The names are those of a historian's export, so the cells have less to prove.
     pub(super) is_expected: bool,
+    /// It is the validity in a log of WinCC, which has codes of its own.
+    pub(super) is_validity: bool,
     /// The distinct cells of the status column.
     pub(super) cells: BTreeSet<String>,
 }
@@ -54,6 +67,10 @@ pub fn candidates(columns: &[FileColumn]) -> Vec<QualityCandidate> {
     for suffix in STATUS_SUFFIXES {
         for (status_column, name) in names.iter().enumerate() {
             let Some(signal) = name.strip_suffix(suffix) else { continue };
+            let is_validity = suffix == VALIDITY;
+            if is_validity && !(signal.is_empty() && indices.contains_key("varvalue")) {
+                continue;
+            }
             let mut is_expected = suffix == "opcquality";
             let value_column = if signal.is_empty() {
                 // The pair is `Value` and `Quality`. Historians capitalise their columns, but a
@@ -81,6 +98,7 @@ pub fn candidates(columns: &[FileColumn]) -> Vec<QualityCandidate> {
                     status_column,
                     value_column,
                     is_expected,
+                    is_validity,
                     cells: BTreeSet::new(),
                 });
             }

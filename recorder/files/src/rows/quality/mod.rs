@@ -84,9 +84,12 @@ impl QualityFilter {
         // If an earlier import has found qualities here, this file has less to prove.
         let was_filtered = sink.is_stored_field(&bad.name);
         let is_expected = candidate.is_expected || was_filtered;
-        let Some(notation) = StatusNotation::detect(&candidate.cells, is_expected) else {
-            return false;
+        let notation = if candidate.is_validity {
+            Some(StatusNotation::Validity)
+        } else {
+            StatusNotation::detect(&candidate.cells, is_expected)
         };
+        let Some(notation) = notation else { return false };
 
         if sink.is_decimal(name) {
             sink.declare_decimal(&bad, WIDEST_DECIMAL);

@@ -33,6 +33,8 @@ pub enum StatusNotation {
     Words,
     OpcDa,
     OpcUa,
+    /// WinCC writes 1 for a value that it has read, and 0 while it has no connection.
+    Validity,
 }
 
 impl StatusNotation {
@@ -74,6 +76,8 @@ impl StatusNotation {
             Self::Words => OpcQuality::Uncertain,
             Self::OpcUa => OpcQuality::Good,
             Self::OpcDa => da_quality(code),
+            Self::Validity if code == 1 => OpcQuality::Good,
+            Self::Validity => OpcQuality::Bad,
         }
     }
 }

@@ -45,6 +45,10 @@ impl RowSink<'_> {
         columns: &[FileColumn],
         cells: &[Option<Value<'_>>],
     ) -> Result<(), ReadAbort> {
+        if let Some(survey) = &mut self.survey {
+            let wants_more = survey.push(time, columns, cells);
+            return if wants_more { Ok(()) } else { Err(ReadAbort::Surveyed) };
+        }
         if self.batch_columns.len() < columns.len() {
             self.prepare_columns(columns)?;
         }
@@ -53,6 +57,7 @@ impl RowSink<'_> {
         let mut tags: SmallVec<[(&str, Cow<'_, str>); 8]> = SmallVec::new();
         for (index, (column, cell)) in columns.iter().zip(cells).enumerate() {
             let Some(value) = cell else { continue };
+            let value = &self.units.convert(index, *value);
             if let Value::Text(text) = value {
                 self.batch_string_bytes += text.len();
             }
@@ -112,6 +117,7 @@ impl RowSink<'_> {
     fn prepare_columns(&mut self, columns: &[FileColumn]) -> Result<(), RowsError> {
         self.check_access(&self.table)?;
         self.check_roles(columns)?;
+        self.units.prepare(columns);
         self.batch_columns.resize(columns.len(), ColumnsByKind::default());
 
         let stored = self.store.tables().table(&self.table);

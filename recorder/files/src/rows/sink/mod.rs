@@ -9,6 +9,7 @@
 
 mod append;
 mod fields;
+mod units;
 mod write;
 
 use std::borrow::Cow;
@@ -21,12 +22,14 @@ use tidewire_store::{Batch, DecimalType, Store, TableName, Value};
 use super::destination::DestinationTable;
 use super::import_log::ImportLog;
 use super::rejects::RejectLog;
+use super::tags::RowSurvey;
 use super::times::UniqueTimes;
 use super::typed::TypedFields;
 use super::{Imported, RowsError, Settings, TableCount};
 use crate::Access;
 use crate::report::count_with_noun;
 use append::{ColumnsByKind, TiePolicy};
+use units::FileUnits;
 
 /// A column of the file, under the name that it gets in the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +67,7 @@ pub struct RowSink<'a> {
     table: TableName,
     declared_decimals: BTreeMap<String, DecimalType>,
     pub typed: TypedFields,
+    units: FileUnits,
     unique_times: UniqueTimes,
     /// This is decided at the first row of the current table.
     ties: Option<TiePolicy>,
@@ -80,6 +84,9 @@ pub struct RowSink<'a> {
     destinations: BTreeMap<TableName, DestinationTable>,
     /// This is read on first use.
     import_log: Option<ImportLog>,
+
+    /// If this is set, it gets the rows, and nothing is stored.
+    pub survey: Option<RowSurvey>,
 
     pub rejects: RejectLog<'a>,
     pub facts: Vec<Fact>,
@@ -113,6 +120,7 @@ impl<'a> RowSink<'a> {
             table,
             declared_decimals: BTreeMap::new(),
             typed: TypedFields::new(zone),
+            units: FileUnits::default(),
             unique_times: UniqueTimes::new(true),
             ties: None,
             batch: restricted_batch(store, access),
@@ -122,12 +130,19 @@ impl<'a> RowSink<'a> {
             batch_string_bytes: 0,
             destinations: BTreeMap::new(),
             import_log: None,
+            survey: None,
             rejects,
             facts: Vec::new(),
             notes: Vec::new(),
             rows_read: 0,
             progress,
         }
+    }
+
+    /// Makes the sink pass its rows to a survey. The columns that its reader declares then go to a
+    /// registry of their own, and not to the store's.
+    pub fn surveying(self, survey: RowSurvey) -> Self {
+        Self { survey: Some(survey), batch: Batch::new(Default::default()), ..self }
     }
 
     /// Returns an empty batch for [`Self::write_batch`].
@@ -145,6 +160,7 @@ impl<'a> RowSink<'a> {
         self.destinations.values_mut().for_each(DestinationTable::restart);
         self.rejects.restart();
         self.typed.restart();
+        self.units = FileUnits::default();
         self.facts.clear();
         self.notes.clear();
     }
@@ -157,6 +173,7 @@ impl<'a> RowSink<'a> {
     /// Directs the next rows to another table.
     pub fn select_table(&mut self, table: TableName) -> Result<(), RowsError> {
         self.flush()?;
+        self.save_units();
         self.unique_times.forget_series();
         self.declared_decimals.clear();
         self.typed.forget_declarations();
@@ -174,6 +191,7 @@ impl<'a> RowSink<'a> {
     pub fn finish(mut self) -> Result<Imported, RowsError> {
         self.flush()?;
         self.rejects.flush()?;
+        self.save_units();
         let destinations = std::mem::take(&mut self.destinations);
         for (name, destination) in &destinations {
             self.log_import(name, destination, &destination.placements)?;

@@ -199,9 +199,10 @@ impl PendingBatch {
     }
 
     fn add(&mut self, table: &TableName, point: &DataPoint<'_>) -> Result<(), AnnotatedRowError> {
-        let rows = self.batch.rows(table);
+        let rows = self.batch.rows_if_room(table);
         let tags = point.tags.iter().map(|(name, tag)| (*name, &**tag));
         rows.table().admit(tags.clone())?;
+        rows.table().admit_fields(point.fields.iter().map(|(name, _)| &**name))?;
 
         for (name, cell) in &point.fields {
             let value = cell.value();
