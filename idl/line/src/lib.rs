@@ -25,6 +25,7 @@
 mod error;
 mod escape;
 pub mod export;
+pub mod non_numbers;
 mod parse;
 pub mod quality;
 mod search;

@@ -170,6 +170,15 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// The name of a CSV table, and the unit of each field that has one, once its header is read.
+    #[doc(hidden)]
+    pub fn units(&self) -> Option<(&str, Vec<(String, String)>)> {
+        match &self.0 {
+            FormatReader::Csv(csv) => csv.units(),
+            _ => None,
+        }
+    }
+
     /// What was ambiguous in a CSV table, and how it was read.
     pub fn notes(&self) -> Vec<String> {
         match &self.0 {

@@ -60,6 +60,9 @@ pub struct RowBuilder<'a> {
     lookup_key: Vec<u8>,
 }
 
+/// A shape takes as much memory as so many cells, even if all its points are refused.
+const CELLS_PER_SHAPE: i64 = 32;
+
 /// Why a tag or a field cannot have a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameError {
@@ -191,11 +194,12 @@ impl<'a> RowBuilder<'a> {
     }
 
     fn add_shape(&mut self, written: &[u8], name: &str) -> usize {
-        let batch_index = self.batch.place(&self.target.table(name));
+        let batch_index = self.batch.place_if_room(&self.target.table(name));
         let table = self.batch.at(batch_index).table().id;
         let shape = self.shapes.len();
         self.shapes.push(Shape::new(written, batch_index, table));
         self.shape_by_measurement.insert(written.into(), shape);
+        self.cells_left -= CELLS_PER_SHAPE;
         shape
     }
 
@@ -315,6 +319,12 @@ impl<'a> RowBuilder<'a> {
             self.heads.add(self.namespace, &self.new_head_text, new_heads);
             self.new_head_text.clear();
         }
+    }
+
+    /// Checks that the table has room for the fields that the current point is the first to have.
+    #[inline]
+    pub fn admit_fields(&mut self, shape: usize) -> Result<(), SeriesRefusal> {
+        if self.point.has_deferred_values() { self.row(shape).admit_deferred() } else { Ok(()) }
     }
 
     /// Accepts the current point as a row.

@@ -62,6 +62,11 @@ fn payloads_become_rows_and_bad_ones_block_nothing() {
     );
     assert_eq!(columns(&plant, "cpu", &["host", "idle"]), json!([{"host": "a", "idle": 97.5}]));
 
+    assert_eq!(
+        columns(&plant, "quarantine", &["topic", "row"]),
+        json!([{"topic": "bad/json", "row": "{\"a\": "}, {"topic": "bad/bytes", "row": "0xfffe"}])
+    );
+
     let endpoint = &report["details"]["endpoints"][0];
     assert_eq!(
         endpoint["rejected"],

@@ -13,6 +13,7 @@ use super::buffer::{BufferRecord, RecordBatch};
 use super::client::Message;
 use super::history::{MessageDigest, MessageHistory, stable_hash};
 use super::payload::PayloadDecoder;
+use super::quarantine::{self, Quarantine, RefusedMessage};
 use super::stats::{BrokerCounter, BrokerStats};
 use crate::publish::check_topic;
 use crate::stats::EndpointStats;
@@ -25,6 +26,7 @@ pub(super) struct MessageIntake<'a> {
     history: MessageHistory,
     /// The tables that have had a row since the start, which `max_topics` limits.
     tables: HashSet<String>,
+    quarantine: Quarantine,
     options: &'a IngressOptions,
     stats: Arc<BrokerStats>,
 }
@@ -43,6 +45,7 @@ impl<'a> MessageIntake<'a> {
             batch: RecordBatch::default(),
             history: MessageHistory::default(),
             tables: HashSet::new(),
+            quarantine: Quarantine::default(),
             options,
             stats,
         })
@@ -120,7 +123,22 @@ impl<'a> MessageIntake<'a> {
         if outcome.changes_births {
             self.batch.push_sparkplug(topic, payload);
         }
-        outcome.reject.map_or(Ok(()), Err)
+        let Some(reject) = outcome.reject else { return Ok(()) };
+        // A topic that the options leave out is no mistake of its message.
+        if reject.reason != Reason::Topic {
+            self.keep_refused(RefusedMessage { topic, payload, reason: &reject.text }, now);
+        }
+        Err(reject)
+    }
+
+    fn keep_refused(&mut self, message: RefusedMessage<'_>, now: i64) {
+        let topic = format!("{}{}", self.options.prefix, quarantine::TABLE);
+        if check_topic(&topic, &self.options.allow).is_ok()
+            && let Some((stamp, row)) = self.quarantine.row(message, now)
+        {
+            self.batch.push_row(quarantine::TABLE, stamp, &row);
+            self.stats.add(BrokerCounter::Quarantined, 1);
+        }
     }
 }
 

@@ -34,6 +34,7 @@ mod options;
 mod pattern;
 mod payload;
 mod publish_right;
+mod quarantine;
 mod session;
 mod stats;
 mod subscriber;

@@ -34,6 +34,9 @@ counters! {
     SameTime "same_time",
     ShiftedRows "shifted_rows",
     BadValues "bad_values",
+    NonNumbers "non_numbers",
+    NotUtf8 "not_utf8",
+    Quarantined "quarantined",
     UnclearLayouts "unclear_layouts",
     UnreadableTimes "unreadable_times",
     TimesWithoutZone "times_without_zone",
@@ -135,6 +138,13 @@ impl BrokerStats {
             let name = COUNTER_NAMES[counter as usize];
             tracing::warn!("{}: {text}; counted as `{name}`", self.name);
         }
+    }
+
+    /// Counts a message in which a failed reading was written as a word.
+    pub(super) fn add_non_number(&self, topic: &str) {
+        self.add_and_warn(BrokerCounter::NonNumbers, 1, || {
+            format!("`{topic}` has a value such as `nan`, which counts as missing")
+        });
     }
 
     /// Counts a member of a payload whose meaning is unclear, and logs the advice once for each

@@ -106,6 +106,17 @@ impl Layout {
         Ok(())
     }
 
+    /// The table, and the unit of each field whose header names one.
+    pub fn units(&self) -> (&str, Vec<(String, String)>) {
+        let columns = self.reading.columns().iter().zip(self.reading.names());
+        // Where only the units tell two columns apart, they stay in their names.
+        let numbers =
+            columns.filter(|(column, name)| column.kind == Kind::Number && column.stem() == *name);
+        let units =
+            numbers.filter_map(|(column, name)| Some((name.to_owned(), column.unit.clone()?)));
+        (&self.measurement, units.collect())
+    }
+
     /// Whether further rows cannot change how times and decimal signs are read.
     pub fn is_certain(&self) -> bool {
         self.times != Times::Other

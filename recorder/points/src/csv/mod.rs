@@ -145,6 +145,10 @@ impl<'a> CsvReader<'a> {
         [reading.notes(), reading.guesses().to_vec()].concat()
     }
 
+    pub fn units(&self) -> Option<(&str, Vec<(String, String)>)> {
+        self.layout.as_ref().map(Layout::units)
+    }
+
     pub fn end(self) -> (Batch, Report) {
         (self.builder.batch, self.builder.report)
     }

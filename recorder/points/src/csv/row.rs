@@ -68,6 +68,7 @@ impl PendingRow {
             return Ok(());
         }
 
+        builder.admit_fields(shape).map_err(|_| RowRejection::TooManySeries)?;
         let decode = || tag_key.decode(tag_names).ok_or(NeedsSlowPath);
         let series =
             builder.resolve_series(cache, shape, &tag_key.0, decode).map_err(

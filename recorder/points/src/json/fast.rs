@@ -146,6 +146,7 @@ fn read_members(
     if value_count == 0 || time < builder.target.since {
         return Err(AttemptError::SlowPath);
     }
+    builder.admit_fields(shape).map_err(|_| NeedsSlowPath)?;
     let series = match tags {
         PointTags::Predicted(series) => series,
         PointTags::Written(written) => {

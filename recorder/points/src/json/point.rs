@@ -36,7 +36,7 @@ pub fn add(
     let time = point_time(target, prefix, member("timestamp"))?;
     let tags = tag_pairs(prefix, member("tags"))?;
 
-    let rows = batch.rows(&target.table(measurement));
+    let rows = batch.rows_if_room(&target.table(measurement));
     let pairs = tags.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     if let Err(refusal) = rows.table().admit(pairs.clone()) {
         let member = member_path(prefix, "tags");
@@ -57,7 +57,15 @@ pub fn add(
     }
 
     // All values are validated before the first is set, so there is nothing to roll back.
-    for (name, value) in field_values(rows.table(), prefix, point)? {
+    let values = field_values(rows.table(), prefix, point)?;
+    if let Err(refusal) = rows.table().admit_fields(values.iter().map(|(name, _)| *name)) {
+        return Err(JsonError::Member {
+            member: member_path(prefix, "fields"),
+            expected: "known fields".into(),
+            found: format!("a new one, and {refusal}"),
+        });
+    }
+    for (name, value) in values {
         let column = rows.column(name, value.kind());
         rows.set(column, value);
     }

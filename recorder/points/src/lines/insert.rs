@@ -75,7 +75,7 @@ impl Lines<'_> {
             return Err(InsertError::ReservedName { is_tag });
         }
 
-        let batch_index = self.batch.place(&self.target.table(&line.measurement));
+        let batch_index = self.batch.place_if_room(&self.target.table(&line.measurement));
         let table = self.batch.at(batch_index).table().clone();
         let tags = line.tags.iter().map(|(name, value)| (&**name, &**value));
         table.admit(tags.clone()).map_err(InsertError::Series)?;
@@ -140,6 +140,8 @@ impl Lines<'_> {
     ) -> Result<(), InsertError> {
         // Another recorder may have fixed the type of a field that is new here.
         self.batch.fetch_columns(table, fields.iter().map(|field| &*field.column.name));
+        let names = fields.iter().map(|field| &*field.column.name);
+        table.admit_fields(names).map_err(InsertError::Series)?;
         if !self.may_change_types {
             extend_schema(table, fields)?;
         }

@@ -84,6 +84,10 @@ pub fn read(
         return Ok(());
     }
 
+    if let Err(refusal) = builder.admit_fields(shape) {
+        builder.roll_back(shape);
+        return Err(Wrong::new("fields", refusal.to_string()));
+    }
     let series = match tags {
         PointTags::Predicted(series) => series,
         PointTags::Written(entries) => match resolve_series(builder, cache, shape, entries) {

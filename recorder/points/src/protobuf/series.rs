@@ -169,6 +169,9 @@ fn resolve_columns(
         fields.push(field);
     }
 
+    let admitted = row.rows.table().admit_fields(sources.iter().map(|source| source.name));
+    admitted.map_err(|refusal| Wrong::new("columns", refusal.to_string()))?;
+
     // Columns are only created now, so that a rejected series leaves none behind.
     Ok(fields
         .into_iter()

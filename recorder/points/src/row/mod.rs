@@ -21,7 +21,7 @@ mod shape;
 use std::borrow::Cow;
 use std::convert::Infallible;
 
-use tidewire_table::{Kind, Rows, Value};
+use tidewire_table::{Kind, Rows, SeriesRefusal, Value};
 
 use crate::number::Literal;
 use current_point::{DeferredValue, OwnedValue};
@@ -158,6 +158,13 @@ impl<'b> RowWriter<'b> {
     #[cold]
     fn defer(&mut self, field: usize, value: Value<'_>) {
         self.point.deferred.push(DeferredValue { field, value: OwnedValue::new(value) });
+    }
+
+    /// Checks that the table has room for the columns of the deferred values.
+    #[cold]
+    pub fn admit_deferred(&self) -> Result<(), SeriesRefusal> {
+        let fields = self.point.deferred.iter().map(|deferred| self.field_name(deferred.field));
+        self.rows.table().admit_fields(fields)
     }
 
     /// Creates and fills the columns that this point is the first to have.

@@ -4,6 +4,7 @@
 //! is reported. Anything else is a bare value, which may be any text.
 
 use serde::de::IgnoredAny;
+use tidewire_line::non_numbers::{json_with_nulls, line_without};
 
 use crate::mqtt::PayloadFormat;
 
@@ -23,7 +24,10 @@ fn looks_like_json(text: &str) -> bool {
     }
     // A bracket alone proves nothing: `[WARN] low oil` is text.
     let Some(elements) = text.strip_prefix('[') else { return false };
-    elements.trim_start().starts_with('{') || serde_json::from_str::<IgnoredAny>(text).is_ok()
+    let is_json = |text: &str| serde_json::from_str::<IgnoredAny>(text).is_ok();
+    elements.trim_start().starts_with('{')
+        || is_json(text)
+        || json_with_nulls(text).is_some_and(|repaired| is_json(&repaired))
 }
 
 fn looks_like_lines(text: &str) -> bool {
@@ -42,5 +46,7 @@ fn begins_with_tags(text: &str) -> bool {
 }
 
 fn is_valid_line(line: &[u8]) -> bool {
-    std::str::from_utf8(line).is_ok_and(|line| matches!(tidewire_line::parse(line), Ok(Some(_))))
+    let parses = |line: &str| matches!(tidewire_line::parse(line), Ok(Some(_)));
+    let Ok(line) = std::str::from_utf8(line) else { return false };
+    parses(line) || line_without(line).is_some_and(|repaired| parses(&repaired))
 }

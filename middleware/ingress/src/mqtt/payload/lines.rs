@@ -3,6 +3,8 @@
 //! The measurement is the table, unless the topic's route names one. A line also gets the tags of
 //! the route, but its own override them.
 
+use tidewire_line::non_numbers::line_without;
+
 use super::quality::{Quality, status_text};
 use super::rows::RowEmitter;
 use super::{Fields, to_json};
@@ -28,7 +30,13 @@ pub(super) fn decode(
             Ok(None) => {}
             Ok(Some(line)) => emit_line(line, route, layout, rows)?,
             Err(Reject { reason, text }) => {
-                rows.reject(Reject::new(reason, format!("line {number}: {text}")));
+                let repaired = line_without(&String::from_utf8_lossy(bytes)).unwrap_or_default();
+                if let Ok(Some(line)) = line_map.read(repaired.as_bytes()) {
+                    rows.stats.add_non_number(rows.topic);
+                    emit_line(line, route, layout, rows)?;
+                } else {
+                    rows.reject(Reject::new(reason, format!("line {number}: {text}")));
+                }
             }
         }
     }

@@ -45,6 +45,9 @@ use rows::{RowEmitter, TimeHistory};
 /// The name of a bare value, unless the pattern gives one.
 const VALUE_FIELD: &str = "value";
 
+/// A payload in which more than one of this many bytes is no UTF-8 is taken for binary.
+const MIN_BYTES_PER_LATIN1: usize = 5;
+
 /// The name and the value of a field.
 type Field<'a> = (Cow<'a, str>, ScalarRef<'a>);
 type Fields<'a> = Vec<Field<'a>>;
@@ -141,7 +144,8 @@ impl TextDecoder {
             return Ok(());
         }
 
-        let text = payload_text(payload)?;
+        let text = decode_text(payload, rows)?;
+        let text = without_padding(&text);
         let format = layout.payload.unwrap_or_else(|| detect_format(text));
         if format == PayloadFormat::Line {
             return lines::decode(text, &route.unwrap_or_default(), layout, &self.line_map, rows);
@@ -161,13 +165,37 @@ impl TextDecoder {
     }
 }
 
-/// Returns a payload as text, without a byte-order mark, white space around it, or the NUL that C
-/// programs tend to send.
-fn payload_text(payload: &[u8]) -> Result<&str, Reject> {
-    let text = std::str::from_utf8(payload).map_err(|error| {
-        Reject::malformed(format!("byte {} of the payload is not UTF-8", error.valid_up_to() + 1))
-    })?;
-    Ok(text.trim_start_matches('\u{feff}').trim_end_matches('\0').trim_ascii())
+/// Returns a payload as text. Bytes that are no UTF-8 are read as Latin-1, in which older devices
+/// send a degree sign or an umlaut.
+fn decode_text<'p>(payload: &'p [u8], rows: &RowEmitter<'_>) -> Result<Cow<'p, str>, Reject> {
+    let error = match std::str::from_utf8(payload) {
+        Ok(text) => return Ok(text.into()),
+        Err(error) => error,
+    };
+
+    let mut text = String::with_capacity(payload.len());
+    let mut invalid_bytes = 0;
+    for chunk in payload.utf8_chunks() {
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().iter().copied().map(char::from));
+        invalid_bytes += chunk.invalid().len();
+    }
+    let has_controls =
+        without_padding(&text).contains(|c: char| c.is_control() && !c.is_whitespace());
+    if has_controls || invalid_bytes * MIN_BYTES_PER_LATIN1 > payload.len() {
+        let position = error.valid_up_to() + 1;
+        return Err(Reject::malformed(format!("byte {position} of the payload is not UTF-8")));
+    }
+
+    rows.stats.add_and_warn(BrokerCounter::NotUtf8, 1, || {
+        format!("`{}` has bytes that are no UTF-8, which are read as Latin-1", rows.topic)
+    });
+    Ok(text.into())
+}
+
+/// Removes a byte-order mark, white space around a text, and the NUL that C programs tend to send.
+fn without_padding(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}').trim_end_matches('\0').trim_ascii()
 }
 
 /// Returns the field for a value that has no name in its payload.

@@ -30,6 +30,24 @@ fn lines(mqtt: &MqttOptions, topic: &str, payload: &str) -> Vec<String> {
 }
 
 #[test]
+fn a_failed_reading_costs_only_its_value() {
+    let mqtt = MqttOptions::default();
+    let json = lines(&mqtt, "a/b", r#"{"t": nan, "h": 40, "note": "nan"}"#);
+    assert_eq!(json, ["a,topic=a/b t_quality='null',h=40i,note='nan' 1000"]);
+    assert_eq!(lines(&mqtt, "a/b", "cpu t=nan,h=40 7"), ["cpu, h=40.0 7"]);
+}
+
+#[test]
+fn a_stray_byte_is_latin_1() {
+    let (mqtt, options) = (MqttOptions::default(), IngressOptions::default());
+    let mut messages = Messages::new(&mqtt, &options).unwrap();
+    let (rows, reject) = messages.decode("a/b", b"{\"unit\": \"\xb0C\"}", NOW);
+    assert!(reject.is_none());
+    let (_, _, row) = &rows[0];
+    assert_eq!(row.fields[0].value, Scalar::Text("°C".into()));
+}
+
+#[test]
 fn the_format_is_detected() {
     let cases: &[(&str, &[&str])] = &[
         ("21", &["a,topic=a/b value=21i 1000"]),

@@ -79,7 +79,14 @@ fn parse(text: &str) -> ScalarRef<'_> {
     if text.starts_with('"')
         && let Ok(unquoted) = serde_json::from_str::<String>(text)
     {
-        return ScalarRef::Text(unquoted.into());
+        // Text would go to another field than the numbers. One with a leading zero is a code.
+        return match parse(&unquoted) {
+            ScalarRef::Integer(number) if number.to_string() == unquoted => {
+                ScalarRef::Integer(number)
+            }
+            ScalarRef::Number(number) if unquoted.contains('.') => ScalarRef::Number(number),
+            _ => ScalarRef::Text(unquoted.into()),
+        };
     }
     ScalarRef::Text(text.into())
 }

@@ -28,6 +28,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 
 use serde_json::{Deserializer, Map, Value as Json};
+use tidewire_line::non_numbers::json_with_nulls;
 
 use super::hashing::{RecentHashes, hash_fields};
 use super::quality::Quality;
@@ -68,7 +69,14 @@ pub(super) fn decode(
     rows: &mut RowEmitter<'_>,
 ) -> Result<(), Reject> {
     let mut documents = Vec::new();
-    let parse_result = parse_documents(text, &mut documents);
+    let mut parse_result = parse_documents(text, &mut documents);
+    if parse_result.is_err()
+        && let Some(repaired) = json_with_nulls(text)
+    {
+        rows.stats.add_non_number(rows.topic);
+        documents.clear();
+        parse_result = parse_documents(&repaired, &mut documents);
+    }
 
     let mut reader = JsonReader { route, layout, observed, rows, values: Vec::new() };
     let read_result = documents.iter().try_for_each(|document| reader.read_document(document));

@@ -86,7 +86,8 @@ fn an_unreadable_compressed_payload_is_refused() {
         (compressed("LZ4", &b""[..]), "DEFLATE or GZIP"),
     ] {
         let mut subscriber = TestSubscriber::with_filter("#");
-        assert_eq!(subscriber.brief(DATA, message), "");
+        let rows = subscriber.rows(DATA, message);
+        assert_eq!((rows.len(), subscriber.count("quarantined")), (1, 1));
         let problem = subscriber.stats.endpoint.report().last_problem;
         assert!(problem.contains(words), "{problem}");
     }
