@@ -13,8 +13,8 @@ use serde_json::Value;
 
 use crate::api_error::ApiError;
 use crate::context::ServerContext;
-use crate::documents::{Collection, Documents};
 use crate::metrics::Metric;
+use tidewire_store::documents::{Collection, Documents};
 
 /// How soon the changes of another recorder take effect.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::{HeaderMap, StatusCode};
 use tidewire_store::StoreError;
+use tidewire_store::documents::DocumentsError;
 
 use crate::{grpc, response};
 
@@ -151,6 +152,19 @@ impl IntoResponse for ApiError {
             response.headers_mut().insert(ALLOW, HeaderValue::from_static(methods));
         }
         response
+    }
+}
+
+impl From<DocumentsError> for ApiError {
+    fn from(error: DocumentsError) -> Self {
+        match error {
+            DocumentsError::TooMany(_) | DocumentsError::TooLarge(_) => {
+                Self::new(409, error.to_string())
+            }
+            DocumentsError::Damaged { .. } => Self::new(500, error.to_string())
+                .hint("restore it from a backup, or remove it and save the boards again"),
+            _ => Self::internal(error),
+        }
     }
 }
 

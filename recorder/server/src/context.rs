@@ -18,7 +18,6 @@ use crate::admission::{Limiter, MemoryPool};
 use crate::answer_memory::AnswerMemory;
 use crate::api_error::ApiError;
 use crate::auth::Caller;
-use crate::documents::Documents;
 use crate::embedding::Embedding;
 use crate::idempotency::IdempotencyKeys;
 use crate::live::LiveHub;
@@ -28,6 +27,7 @@ use crate::query_registry::QueryRegistry;
 use crate::request::RequestBody;
 use crate::shutdown::Shutdown;
 use crate::{ServerError, ServerOptions, grpc};
+use tidewire_store::documents::Documents;
 
 /// Files that may be uploaded or imported at once.
 pub const MAX_UPLOADS: usize = 4;
@@ -51,6 +51,8 @@ pub struct ServerContext {
     /// The values that Flight SQL clients have bound to prepared statements.
     pub flight_bindings: grpc::StatementBindings,
     pub metrics: HttpMetrics,
+    /// The open incidents of each robot, as they were last counted.
+    pub open_incidents: parking_lot::Mutex<std::collections::HashMap<String, u64>>,
     pub write_limiter: Limiter,
     pub query_limiter: Limiter,
     pub query_registry: Arc<QueryRegistry>,
@@ -84,6 +86,7 @@ impl ServerContext {
             idempotency_keys: IdempotencyKeys::new(store.clone()),
             flight_bindings: grpc::StatementBindings::default(),
             metrics: HttpMetrics::default(),
+            open_incidents: Default::default(),
             live_hub: LiveHub::new(&store, options.max_live_rows),
             store,
             embedding,

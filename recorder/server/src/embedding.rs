@@ -13,6 +13,7 @@ use tidewire_store::{Store, StoreError, TableName};
 
 use crate::alerting::Alerting;
 use crate::bus::Bus;
+use crate::fleet::Fleet;
 use crate::groups::GroupName;
 
 /// Returns the unit of a row table's field.
@@ -40,6 +41,7 @@ pub struct Embedding {
     pub alerting: Option<Arc<dyn Alerting>>,
     pub units: Option<Units>,
     pub snapshots: Option<FindSnapshots>,
+    pub fleet: Option<Arc<dyn Fleet>>,
 }
 
 impl Embedding {

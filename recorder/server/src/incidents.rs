@@ -179,9 +179,14 @@ fn sql_list<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
 }
 
 fn reviews_table(store: &Store) -> TableName {
+    default_table(store, REVIEWS)
+}
+
+/// The table that SQL finds under this name.
+pub fn default_table(store: &Store, name: &str) -> TableName {
     let catalog = store.catalog();
     let policy = catalog.databases.get(DATABASE).map_or(POLICY, |database| &database.default);
-    TableName::of(DATABASE, policy, REVIEWS)
+    TableName::of(DATABASE, policy, name)
 }
 
 /// Finds the incidents with the latest starts. The caller must have checked the client's access.

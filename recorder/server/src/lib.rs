@@ -48,9 +48,10 @@ mod connection;
 mod connection_limit;
 mod context;
 mod deprecated;
-mod documents;
 mod embedding;
 mod error;
+#[doc(hidden)]
+pub mod fleet;
 mod foxglove;
 mod gone_series;
 #[doc(hidden)]

@@ -104,6 +104,8 @@ const ROUTES: &[&str] = &[
     "/metrics",
     "/openapi.json",
     "/api/v1/sql",
+    "/api/v1/fleet",
+    "/api/v1/fleet/requests",
     "/api/v1/subscribe",
     "/api/v1/foxglove",
     "/api/v1/boards",

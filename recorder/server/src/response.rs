@@ -107,12 +107,24 @@ pub fn set_content_encoding(response: &mut Response, encoding: &'static str) {
 }
 
 /// Puts the notes of a result into the header `Tidewire-Notes`. They hold users' text, and a header
-/// takes printable ASCII only.
+/// takes printable ASCII only, so other characters are escaped as in JSON.
 pub fn add_notes(response: &mut Response, notes: &[String]) {
     /// Proxies commonly allow 4 KiB for all headers.
     const MAX_NOTES_BYTES: usize = 3000;
-    let printable = |c: char| if c.is_ascii() && !c.is_control() { c } else { ' ' };
-    let text: String = notes.join("; ").chars().take(MAX_NOTES_BYTES).map(printable).collect();
+    let mut text = String::new();
+    for character in notes.join("; ").chars() {
+        if text.len() >= MAX_NOTES_BYTES {
+            break;
+        }
+        match character {
+            _ if character.is_control() => text.push(' '),
+            _ if character.is_ascii() => text.push(character),
+            '…' => text.push_str("..."),
+            _ => text.extend(
+                character.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")),
+            ),
+        }
+    }
     if !text.is_empty()
         && let Ok(value) = HeaderValue::from_str(&text)
     {

@@ -136,6 +136,13 @@ impl Listener {
         self
     }
 
+    /// Supplies the robots of `/api/v1/fleet`.
+    #[doc(hidden)]
+    pub fn with_fleet(mut self, fleet: Arc<dyn crate::fleet::Fleet>) -> Self {
+        self.embedding.fleet = Some(fleet);
+        self
+    }
+
     /// Serves a store on this listener. The address in the options is ignored.
     ///
     /// # Errors
@@ -222,6 +229,7 @@ fn run_until_shutdown(
     let slots = ConnectionSlots::new(max_connections);
     runtime.spawn(app.clone().watch_tokens());
     runtime.spawn(alerting::watch(app.context()));
+    runtime.spawn(crate::fleet::keep_table(app.context()));
 
     runtime.block_on(async {
         let listener = match tokio::net::TcpListener::from_std(listener) {

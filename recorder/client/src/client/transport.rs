@@ -76,9 +76,26 @@ pub(super) fn read_reply(mut response: Response<Body>) -> Result<HttpReply, ureq
     })
 }
 
+/// The characters below this one are ASCII or controls, which the server never escapes.
+const FIRST_ESCAPED: u16 = 0xa0;
+
 /// The server's warnings about a write or a query result.
 pub(super) fn notes_header(response: &Response<Body>) -> Option<String> {
-    header_text(response, HeaderName::from_static("tidewire-notes"))
+    header_text(response, HeaderName::from_static("tidewire-notes")).map(|text| unescape(&text))
+}
+
+/// Restores the characters that the server has written as `\u00d6`.
+fn unescape(text: &str) -> String {
+    let mut pieces = text.split("\\u");
+    let mut units: Vec<u16> = pieces.next().unwrap_or_default().encode_utf16().collect();
+    for piece in pieces {
+        let unit = piece.get(..4).and_then(|digits| u16::from_str_radix(digits, 16).ok());
+        match unit.filter(|unit| *unit >= FIRST_ESCAPED) {
+            Some(unit) => units.extend([unit].into_iter().chain(piece[4..].encode_utf16())),
+            None => units.extend("\\u".encode_utf16().chain(piece.encode_utf16())),
+        }
+    }
+    String::from_utf16_lossy(&units)
 }
 
 fn header_text(response: &Response<Body>, name: HeaderName) -> Option<String> {

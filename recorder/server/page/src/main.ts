@@ -10,6 +10,7 @@ import { embeddedSnapshot, showSnapshot } from "./board/snapshot.js";
 import { forgetTables } from "./data/schema.js";
 import { explorePage } from "./explore/page.js";
 import { openMatch, searchBox } from "./explore/search.js";
+import { fleetPage } from "./fleet/page.js";
 import { incidentsPage } from "./incidents/page.js";
 import { overviewPage } from "./overview/page.js";
 import { queryPage } from "./query/page.js";
@@ -21,6 +22,7 @@ const PAGES = new Map<string, (root: HTMLElement, parameters: URLSearchParams, s
   ["now", overviewPage],
   ["look", explorePage],
   ["incidents", incidentsPage],
+  ["fleet", fleetPage],
   ["alerts", alertsPage],
   ["ask", queryPage],
   ["server", serverPage],

@@ -9,7 +9,7 @@ use tidewire_yaml::{Source, Unreadable};
 
 use super::{BoardError, MAX_BOARD_BYTES, NamedBoard, parse};
 use crate::api_error::ApiError;
-use crate::documents::Collection;
+use tidewire_store::documents::{Collection, DocumentsError};
 
 /// Further files in a folder are ignored.
 const MAX_BOARDS: usize = Collection::Boards.max_count();
@@ -64,7 +64,9 @@ pub fn files(folder: &Path, name: &str) -> Vec<PathBuf> {
 pub fn save(folder: &Path, name: &str, text: &str) -> Result<(), ApiError> {
     let path = match files(folder, name).into_iter().next() {
         Some(path) => path,
-        None if paths(folder)?.len() >= MAX_BOARDS => return Err(Collection::Boards.too_many()),
+        None if paths(folder)?.len() >= MAX_BOARDS => {
+            return Err(DocumentsError::TooMany(Collection::Boards).into());
+        }
         None => folder.join(format!("{name}.yaml")),
     };
     replace(&OsFiles, &path, text.as_bytes()).map_err(|error| cannot_change(&path, &error))

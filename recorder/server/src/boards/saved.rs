@@ -1,5 +1,5 @@
 //! The boards that are saved in a recording, as one collection of its
-//! [documents](crate::documents).
+//! [documents](tidewire_store::documents).
 //!
 //! This is also the public handle through which the recorders of a cluster exchange all documents.
 
@@ -9,7 +9,7 @@ use tidewire_yaml::Source;
 
 use super::{NamedBoard, parse};
 use crate::api_error::ApiError;
-use crate::documents::{Collection, Documents};
+use tidewire_store::documents::{Collection, Documents};
 
 /// The boards of a recording.
 #[derive(Clone, Debug)]
@@ -59,11 +59,11 @@ impl SavedBoards {
     }
 
     pub(crate) fn save(&self, name: &str, text: &str) -> Result<(), ApiError> {
-        self.0.save(Collection::Boards, name, text)
+        Ok(self.0.save(Collection::Boards, name, text)?)
     }
 
     /// Returns whether the board existed.
     pub(crate) fn delete(&self, name: &str) -> Result<bool, ApiError> {
-        self.0.delete(Collection::Boards, name)
+        Ok(self.0.delete(Collection::Boards, name)?)
     }
 }

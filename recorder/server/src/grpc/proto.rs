@@ -79,6 +79,9 @@ pub struct Table {
     /// The rows that were left out since they came too fast.
     #[prost(uint64, tag = "4")]
     pub missed: u64,
+    /// The warnings about the result of a query that no earlier message has had.
+    #[prost(string, repeated, tag = "5")]
+    pub notes: Vec<String>,
 }
 
 /// The values of all rows, in the one list that suits their type.

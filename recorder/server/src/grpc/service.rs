@@ -14,6 +14,7 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt, TryStreamExt};
 use prost::Message as _;
 use tidewire_points::Format;
+use tidewire_query::arrow::array::RecordBatch;
 use tokio::sync::mpsc::Receiver;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::server::Grpc;
@@ -22,9 +23,11 @@ use tonic_prost::ProstCodec;
 use tower::service_fn;
 
 use super::proto::{News, QueryRequest, SubscribeRequest, Table, WriteReply, WriteRequest};
+use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, Read, Write};
 use crate::context::ServerContext;
-use crate::live::{LiveMessage, LiveQuery, MessageFormat, check_patterns};
+use crate::live::{LiveMessage, LiveQuery, LiveRows, MessageFormat, check_patterns};
+use crate::query_execution::SqlRows;
 use crate::write_path::{DestinationName, PointWriter};
 
 type Replies<T> = BoxStream<'static, Result<T, Status>>;
@@ -103,9 +106,47 @@ async fn start_query(
 ) -> StreamResult<Table> {
     let sql = call.into_inner().sql;
     let rows = context.start_sql(&sql, &caller.read_scope()).await?;
-    let batches = rows.into_stream().map_err(Status::from);
-    let tables = batches.map_ok(|batch| stream::iter(Table::split(&batch)).map(Ok)).try_flatten();
-    Ok(tonic::Response::new(tables.boxed()))
+    let reply = QueryReply { rows, sent_notes: 0, has_ended: false };
+    let parts = stream::try_unfold(reply, async |mut reply| {
+        Ok::<_, Status>(reply.next().await?.map(|tables| (stream::iter(tables).map(Ok), reply)))
+    });
+    Ok(tonic::Response::new(parts.try_flatten().boxed()))
+}
+
+/// The rest of a query's result.
+struct QueryReply {
+    rows: SqlRows,
+    sent_notes: usize,
+    has_ended: bool,
+}
+
+impl QueryReply {
+    /// The messages of the next batch, with the notes that are new.
+    async fn next(&mut self) -> Result<Option<Vec<Table>>, ApiError> {
+        if self.has_ended {
+            return Ok(None);
+        }
+        let batch = self.rows.next().await?;
+        let notes = self.rows.notes()[self.sent_notes..].to_vec();
+        self.sent_notes += notes.len();
+        if batch.is_none() {
+            self.has_ended = true;
+            self.rows.check_complete()?;
+            if notes.is_empty() {
+                return Ok(None);
+            }
+        }
+
+        let batch = batch.unwrap_or_else(|| RecordBatch::new_empty(self.rows.schema().clone()));
+        Ok(Some(with_notes(Table::split(&batch), notes)))
+    }
+}
+
+fn with_notes(mut tables: Vec<Table>, notes: Vec<String>) -> Vec<Table> {
+    if let Some(first) = tables.first_mut() {
+        first.notes = notes;
+    }
+    tables
 }
 
 /// Streams new data until the client disconnects.
@@ -167,7 +208,8 @@ fn table_news(messages: Receiver<LiveMessage>) -> impl Stream<Item = Result<Byte
 
 fn query_news(query: LiveQuery) -> impl Stream<Item = Result<Bytes, Status>> {
     stream::try_unfold(query, async |mut query| {
-        let tables = query.next().await?.iter().map(Table::from_batch).collect();
+        let LiveRows { batches, notes } = query.next().await?;
+        let tables = with_notes(batches.iter().map(Table::from_batch).collect(), notes);
         Ok(Some((encode(&News { tables, ..News::default() }), query)))
     })
 }

@@ -11,4 +11,4 @@ mod selection;
 
 pub use frames::MessageFormat;
 pub use hub::{LiveHub, LiveMessage, check_patterns};
-pub use query::LiveQuery;
+pub use query::{LiveQuery, LiveRows};

@@ -26,7 +26,14 @@ pub struct LiveQuery {
     next_run: Instant,
     /// The journal position at the last run.
     journal_position: Option<u64>,
-    last_result: Option<Vec<RecordBatch>>,
+    last_result: Option<LiveRows>,
+}
+
+/// One result of a live query.
+#[derive(Clone, PartialEq)]
+pub struct LiveRows {
+    pub batches: Vec<RecordBatch>,
+    pub notes: Vec<String>,
 }
 
 impl LiveQuery {
@@ -49,7 +56,7 @@ impl LiveQuery {
     }
 
     /// Waits for a result that differs from the previous one. The first call returns at once.
-    pub async fn next(&mut self) -> Result<Vec<RecordBatch>, ApiError> {
+    pub async fn next(&mut self) -> Result<LiveRows, ApiError> {
         loop {
             sleep_until(self.next_run).await;
             self.next_run = Instant::now() + self.interval;
@@ -80,7 +87,7 @@ impl LiveQuery {
 }
 
 /// Reads a whole result. It has at least one batch, so that an empty result has its columns too.
-async fn collect_result(rows: &mut SqlRows) -> Result<Vec<RecordBatch>, ApiError> {
+async fn collect_result(rows: &mut SqlRows) -> Result<LiveRows, ApiError> {
     let mut batches = Vec::new();
     let mut row_count = 0;
     let mut bytes = 0;
@@ -104,5 +111,5 @@ async fn collect_result(rows: &mut SqlRows) -> Result<Vec<RecordBatch>, ApiError
     if batches.is_empty() {
         batches.push(RecordBatch::new_empty(rows.schema().clone()));
     }
-    Ok(batches)
+    Ok(LiveRows { batches, notes: rows.notes().to_vec() })
 }

@@ -131,6 +131,7 @@ fn current_metrics(context: &ServerContext) -> Vec<Metric> {
     if let Some(alerting) = &context.embedding.alerting {
         metrics.extend(alerting.metrics());
     }
+    metrics.extend(crate::fleet::metrics(context));
     metrics.extend(context.options.figures.get());
     metrics
 }

@@ -12,6 +12,7 @@ use tidewire_store::store::now_ns;
 use super::PointWriter;
 use super::precision::PrecisionCheck;
 use super::summary::WriteSummary;
+use super::units::PostedUnits;
 use crate::api_error::ApiError;
 use crate::context::ServerContext;
 use crate::idempotency::{BodyChecksum, KeyGuard, KeyState, key_conflict};
@@ -29,6 +30,7 @@ pub(super) struct WriteJob<'a> {
     last_seq: Option<u64>,
     /// The time of the oldest line that was too old for its retention policy.
     oldest_expired: Option<i64>,
+    units: PostedUnits,
 }
 
 /// The result of parsing a body without storing anything.
@@ -53,6 +55,7 @@ impl<'a> WriteJob<'a> {
             stored_points: 0,
             last_seq: None,
             oldest_expired: None,
+            units: PostedUnits::default(),
         }
     }
 
@@ -81,6 +84,10 @@ impl<'a> WriteJob<'a> {
         match key {
             Some(key) => self.write_with_key(reader, body, key)?,
             None => self.write_without_key(reader, body)?,
+        }
+
+        if self.stored_points > 0 {
+            self.units.save(&context.store, self.target.database);
         }
 
         // In the wrong precision, a point may look expired and never reach a batch.
@@ -139,6 +146,7 @@ impl<'a> WriteJob<'a> {
         let mut checksum = BodyChecksum::default();
         let parsed = body.for_each_chunk(|bytes, is_last| {
             let used = reader.read(bytes, is_last);
+            self.units.check(&reader, &self.context.store, self.target.database)?;
             checksum.add(bytes, used);
             if reader.is_full() {
                 let text = "too many points for one Idempotency-Key: send fewer at once";
@@ -168,6 +176,13 @@ impl<'a> WriteJob<'a> {
                 reader.set_now(now_ns());
             }
             let mut used = reader.read(bytes, is_last);
+            if let Err(refusal) =
+                self.units.check(&reader, &self.context.store, self.target.database)
+            {
+                // A stream would otherwise write what has been read.
+                reader.take(self.new_batch());
+                return Err(refusal);
+            }
             while reader.is_full() {
                 self.write(reader.take(self.new_batch()))?;
                 used += reader.read(&bytes[used..], is_last);

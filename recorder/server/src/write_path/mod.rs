@@ -9,6 +9,7 @@ mod job;
 mod overwriting;
 mod precision;
 mod summary;
+mod units;
 
 use std::sync::Arc;
 

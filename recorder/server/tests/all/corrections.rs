@@ -19,7 +19,9 @@ fn server_with(lines: &str) -> TestServer {
 /// Runs a statement that must succeed.
 #[track_caller]
 fn apply(db: &TestServer, statement: &str) {
-    assert_eq!(db.influxql(statement), r#"{"statement_id":0}"#, "{statement}");
+    let result = db.influxql(statement);
+    let is_delete = statement.starts_with("DELETE") && result.contains(r#""text":"deleted "#);
+    assert!(is_delete || result == r#"{"statement_id":0}"#, "{statement}: {result}");
 }
 
 fn sql(db: &TestServer, query: &str) -> Json {
@@ -59,6 +61,48 @@ fn a_delete_removes_the_rows_that_a_select_shows() {
 
         assert_eq!(rows("SELECT id, bar FROM pump"), others, "{condition}");
     }
+}
+
+#[test]
+fn a_delete_says_how_many_rows_it_has_removed() {
+    let db = server_with("pump bar=1 1\npump bar=2 2\npump bar=3 3\npump bar=4 4");
+    let result = db.influxql("DELETE FROM pump WHERE bar > 3");
+    assert!(result.contains(r#""deleted 1 row""#), "{result}");
+
+    for count in ["deleted 2 rows", "deleted 0 rows"] {
+        let reply = db.post("/query?q=DELETE+FROM+pump+WHERE+time+%3C+3", "");
+        assert_eq!(reply.header("tidewire-notes"), Some(count));
+    }
+}
+
+#[test]
+fn a_field_gets_another_type_and_takes_in_a_misspelt_one() {
+    let db = server_with(
+        "oven celsius=\"180.5\" 1\noven celcius=190 2\noven celsius=\"200\",celcius=200 3",
+    );
+    apply(&db, "ALTER TABLE oven ALTER COLUMN celsius TYPE float");
+    apply(&db, "ALTER TABLE oven MERGE COLUMN celcius INTO celsius");
+    assert_eq!(db.write("oven celsius=210 4").status, 204);
+
+    assert_eq!(
+        sql(&db, "SELECT * EXCLUDE (time) FROM oven ORDER BY time"),
+        json!([{"celsius": 180.5}, {"celsius": 190.0}, {"celsius": 200.0}, {"celsius": 210.0}])
+    );
+}
+
+#[test]
+fn a_declared_machine_holds_for_totals_until_it_is_taken_back() {
+    let db = server_with("meter,id=a,shift=1 kwh=10 1\nmeter,id=a,shift=2 kwh=14 2");
+    let growth = |table: &str| sql(&db, &format!("SELECT increase(kwh) AS n FROM {table}"));
+    assert_eq!(growth("meter"), json!([{"n": 0.0}]));
+
+    apply(&db, "ALTER TABLE meter SET MACHINE (id)");
+    apply(&db, "ALTER TABLE meter RENAME TO power");
+    assert_eq!(growth("power"), json!([{"n": 4.0}]));
+
+    assert!(db.influxql("ALTER TABLE power SET MACHINE (di)").contains("error"));
+    apply(&db, "ALTER TABLE power SET MACHINE DEFAULT");
+    assert_eq!(growth("power"), json!([{"n": 0.0}]));
 }
 
 #[test]
@@ -163,4 +207,28 @@ fn no_row_is_lost_that_is_written_during_a_renaming() {
     let result: Json = serde_json::from_str(&db.influxql("SELECT count(v) FROM /meter/")).unwrap();
     let tables = result["series"].as_array().unwrap().iter();
     assert_eq!(tables.map(|table| table["values"][0][1].as_i64().unwrap()).sum::<i64>(), written);
+}
+
+#[test]
+fn values_in_different_units_are_neither_posted_nor_merged_into_one_field() {
+    let db = TestServer::open();
+    let post = |header: &str| {
+        db.post(
+            "/ingest?format=csv&measurement=press",
+            format!("time,{header}\n2026-05-01T08:00:00Z,1.5\n"),
+        )
+    };
+    assert_eq!(post("Power (kW)").status, 204);
+    assert_eq!(post("power (W)").status, 204);
+
+    assert_eq!(post("Power (W)").status, 400);
+    let merged = db.influxql(r#"ALTER TABLE press MERGE COLUMN power INTO "Power""#);
+    assert!(merged.contains("is in W, and `Power` in kW"), "{merged}");
+}
+
+#[test]
+fn a_note_keeps_the_letters_of_a_name() {
+    let db = server_with("pump bar=1 1");
+    let reply = db.post("/api/v1/sql", r#"SELECT bar FROM pump SETTINGS "Öl" = 1"#);
+    assert!(reply.header("tidewire-notes").unwrap().contains(r"\u00d6l"));
 }

@@ -37,6 +37,8 @@ with flight.connect(sys.argv[1]) as connection, connection.cursor() as cursor:
         assert "cpu" in str(error), error
     else:
         raise AssertionError("there is no such table")
+    cursor.execute("SELECT v FROM cpu SETTINGS speed = 1")
+    assert b"has no effect" in cursor.fetch_arrow_table().schema.metadata[b"tidewire:notes"]
     objects = connection.adbc_get_objects(depth="all").read_all().to_pylist()
     (table,) = objects[0]["catalog_db_schemas"][0]["db_schema_tables"]
     assert table["table_name"] == "cpu", objects

@@ -29,6 +29,10 @@ columns = {column.name: column for column in tables[0].columns}
 assert list(columns["flow"].floats) == [0, 0.5, 1, 1.5, 7], tables
 assert list(columns["turns"].nulls) == [4] and list(columns["site"].texts)[4] == "bergen", tables
 assert list(columns["time"].times)[1] == 1700000000000000001
+for rows in (0, 1):
+    tables = tidewire.Query(wire.QueryRequest(sql=f"SELECT flow FROM pump LIMIT {rows} SETTINGS speed = 1"))
+    (note,) = [note for table in tables for note in table.notes]
+    assert "has no effect" in note, note
 try:
     list(tidewire.Query(wire.QueryRequest(sql="SELECT * FROM pomp")))
 except grpc.RpcError as error:

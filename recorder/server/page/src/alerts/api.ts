@@ -13,6 +13,8 @@ export interface Rule {
   /** Its YAML, unless it comes from the server's file. */
   text: string | null;
   error: string | null;
+  /** The warnings about the latest result of its query. */
+  notes: string[];
 }
 
 export interface Alert {

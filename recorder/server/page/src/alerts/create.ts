@@ -6,6 +6,7 @@ import { formatCell, formatCount } from "../base/format.js";
 import { childController } from "../base/poll.js";
 import { errorMessage } from "../base/server.js";
 import { type Column, isDiscrete, isNumeric, resolve } from "../data/fields.js";
+import { machineTags } from "../data/schema.js";
 import { identifier, queryRows } from "../data/sql.js";
 import type { PanelSpec } from "../view/view.js";
 import { saveRule } from "./api.js";
@@ -126,6 +127,6 @@ async function describeEffect(rule: ThresholdRule, signal: AbortSignal): Promise
     return `No series has a row from the last ${rule.window}. The rule waits for new rows.`;
   }
   const firing = rows.filter((row) => row["_fires"] === true);
-  const names = firing.slice(0, MAX_PREVIEWED_SERIES).map((row) => rule.column.table.tags.map((tag) => formatCell(row[tag])).join(" ")).join(", ");
+  const names = firing.slice(0, MAX_PREVIEWED_SERIES).map((row) => machineTags(rule.column.table).map((tag) => formatCell(row[tag])).join(" ")).join(", ");
   return `${formatCount(firing.length)} of ${formatCount(rows.length)} series would fire now${names && `: ${names}`}.`;
 }

@@ -2,6 +2,7 @@
 
 import { type Column, isNumeric } from "../data/fields.js";
 import { substitute } from "../data/result.js";
+import { machineTags } from "../data/schema.js";
 import { groupBy, hasTags, identifier, literal } from "../data/sql.js";
 
 export interface ThresholdRule {
@@ -27,7 +28,7 @@ function valueName({ table }: Column): string {
 
 export function queryOf({ column, aggregate, window }: ThresholdRule): string {
   const { table, ref, sql } = column;
-  const tags = table.tags.map(identifier);
+  const tags = machineTags(table).map(identifier);
   const value = isNumeric(column) ? `${aggregate}(${sql})` : `CAST(last(${sql}) AS VARCHAR)`;
   const conditions = [`time > now() - INTERVAL '${window}'`, hasTags(table, ref.tags)].filter((it) => it !== "true");
   return `SELECT ${[...tags, `${value} AS ${valueName(column)}`].join(", ")} FROM ${table.sql}\nWHERE ${conditions.join(" AND ")} ${groupBy(tags)}`.trim();
@@ -51,7 +52,7 @@ export function thresholdYaml(rule: ThresholdRule): string {
   const lines = [
     `query: ${block(queryOf(rule))}`,
     `when: ${JSON.stringify(conditionOf(rule))}`,
-    `by: ${JSON.stringify(column.table.tags)}`,
+    `by: ${JSON.stringify(machineTags(column.table))}`,
     `for: ${rule.pendingFor}`,
     `every: ${rule.every}`,
     `text: ${JSON.stringify(isNumeric(column) ? `${reading} (${operator} ${threshold})` : reading)}`,

@@ -117,7 +117,7 @@ class AlertsPage {
     return [...alertCells(alert), alert.silenced ? badge("", "silenced") : silence];
   }
 
-  private ruleCells({ name, source, when, text, error }: Rule, firing: number): Child[] {
+  private ruleCells({ name, source, when, text, error, notes }: Rule, firing: number): Child[] {
     const action = (label: string, onClick: () => void): HTMLElement => button(label, onClick, { "aria-label": `${label} rule ${name}` });
     const actions = el("div", { class: "controls" }, action("Silence", () => { askToSilence({ alertname: name }, this.signal); }));
     if (text === null) {
@@ -126,6 +126,7 @@ class AlertsPage {
       actions.append(action("Edit", () => { editRule({ name, yaml: text, isNew: false }, this.signal); }), action("Delete", () => { askToDelete(name, this.signal); }));
     }
     const condition = el("div", {}, el("code", {}, when ?? "every row"), el("div", { class: "quiet" }, source));
+    condition.append(...notes.map((note) => el("p", { class: "quiet" }, `Note: ${note}`)));
     if (error !== null) {
       condition.append(el("p", { class: "problem" }, error));
       return [badge("warning", "error"), name, condition, actions];

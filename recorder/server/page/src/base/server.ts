@@ -36,7 +36,7 @@ interface InfluxResponse {
 }
 
 /** The header with the warnings of a query. */
-export const NOTES_HEADER = "Tidewire-Notes";
+const NOTES_HEADER = "Tidewire-Notes";
 /** The header with the indexes of the columns whose strings are decimals. */
 const DECIMALS_HEADER = "Tidewire-Decimals";
 const TOKEN_STORAGE_KEY = "tidewire-token";
@@ -173,11 +173,16 @@ function sendQuery(path: string, form: Record<string, string>, isUserAction: boo
   return isUserAction ? request(path, form, signal) : request(`${path}?${new URLSearchParams(form).toString()}`, undefined, signal);
 }
 
+/** The warnings about a result. Their header has all that is not ASCII escaped as in JSON. */
+export function notesOf(response: Response): string | undefined {
+  return response.headers.get(NOTES_HEADER)?.replace(/\\u([0-9a-f]{4})/g, (_, digits: string) => String.fromCharCode(parseInt(digits, 16)));
+}
+
 /** The first rows of an SQL query. */
 export async function sql(q: string, signal?: AbortSignal, maxRows = Infinity, isUserAction = true, onNote?: (text: string) => void): Promise<Record<string, unknown>[]> {
   const rows: Record<string, unknown>[] = [];
   const response = await sendQuery("api/v1/sql", { q, format: "jsonl" }, isUserAction, signal);
-  const note = response.headers.get(NOTES_HEADER);
+  const note = notesOf(response);
   if (note) {
     onNote?.(note);
   }

@@ -1,5 +1,7 @@
 /** A board: panels over one time range, live or recorded. */
 
+import { robotOf } from "../data/fleet.js";
+import { fetchButton } from "../fleet/fetch.js";
 import { button, el } from "../base/dom.js";
 import { errorMessage } from "../base/server.js";
 import { setTitle } from "../base/title.js";
@@ -72,6 +74,7 @@ export function showBoard(root: HTMLElement, view: View, signal: AbortSignal): v
       compareList(state, signal),
       button("Add panel", () => { editPanel({ type: "line", series: [] }, state.view.variables, append, signal); }),
       button("Add variable", () => void addVariable(state, placed, signal).catch(fail)),
+      fetchButton(() => ({ robots: state.view.panels.flatMap(({ series }) => series.map(({ tags }) => robotOf(tags["point"] ?? ""))), range: state.range }), signal),
       shareMenu(current, () => state.range, () => void saveSnapshot(current(), state.range, panels.all.map(({ data }) => data), overlays).catch(fail), signal),
       button("Save", () => { askToSave(current(), onSaved, signal); }, { class: "primary" }),
     ),

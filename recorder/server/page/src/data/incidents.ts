@@ -41,6 +41,8 @@ export interface Snapshot {
   topics: { topic: string }[];
   complete: boolean;
   interrupted: boolean;
+  /** Why its site has not sent it. */
+  left_out: string | null;
   /** Shows it in Rerun. */
   command: string;
 }

@@ -2,6 +2,7 @@
 
 import type { Range } from "../base/time.js";
 import type { Column } from "./fields.js";
+import { machineTags } from "./schema.js";
 import { finite, groupBy, queryRows, rowsOf, tagColumns, type Tags, tagsOfRow } from "./sql.js";
 
 export const RANKS = { unusual: "most unusual", highest: "highest", lowest: "lowest" };
@@ -34,8 +35,8 @@ export async function rankSeries(column: Column, query: RankQuery, skipsNonFinit
   const { range, rank, limit, byLast, signal } = query;
   const { table, ref } = column;
   const { columns, aliases, keys } = tagColumns(table);
-  if (table.tags.every((tag) => Object.hasOwn(ref.tags, tag))) {
-    return { series: [Object.fromEntries(table.tags.map((tag) => [tag, ref.tags[tag] ?? ""]))], total: 1 };
+  if (machineTags(table).every((tag) => Object.hasOwn(ref.tags, tag))) {
+    return { series: [Object.fromEntries(machineTags(table).map((tag) => [tag, ref.tags[tag] ?? ""]))], total: 1 };
   }
   const value = skipsNonFinite ? finite(column.sql) : column.sql;
   const statistics = [["min", "low"], ["max", "high"], ["avg", "mean"]] as const;

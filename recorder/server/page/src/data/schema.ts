@@ -23,8 +23,15 @@ export interface Table {
   to?: number;
   /** The columns that identify a series. */
   tags: string[];
+  /** The tags that identify a machine, unless those are all of them. */
+  machine?: string[];
+  /** What detectors call the writers whose collection points change with each start. */
+  lasting_points?: string[];
   fields: Field[];
 }
+
+/** The tags by which charts and rules tell machines apart. A new version or process goes on in the same line. */
+export const machineTags = (table: Table): string[] => table.machine ?? table.tags;
 
 export interface TagValue {
   table: string;

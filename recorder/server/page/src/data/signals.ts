@@ -25,10 +25,15 @@ function seriesTags(part: string, keys: string[]): Tags {
   return values.length === own.length ? Object.fromEntries(own.map((key, at) => [key, values[at] ?? ""])) : {};
 }
 
+/** A detector leaves out the participant's id or the process id with which a collection point may end. */
+function isPointOf(machine: string, point: string): boolean {
+  return point.startsWith(machine) && /^(|\/[0-9a-f]{8}|[-_]\d[\d_-]{2,})$/.test(point.slice(machine.length));
+}
+
 /** Whether a signal of a collection point is this series. A signal without a name stands for all fields of its topic. */
 export function isSignalOf({ topic, name }: Signal, point: string, { table, field, tags }: SeriesId): boolean {
   const part = name === "" ? "" : seriesPart(name, field);
-  if (topic !== table || part === undefined || (point !== "" && (tags["point"] ?? point) !== point)) {
+  if (topic !== table || part === undefined || (point !== "" && !isPointOf(point, tags["point"] ?? point))) {
     return false;
   }
   return Object.entries(seriesTags(part, Object.keys(tags))).every(([key, value]) => tags[key] === value);

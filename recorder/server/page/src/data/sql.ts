@@ -1,9 +1,9 @@
 /** Parts of the SQL statements that the page writes. */
 
 import { Decimal } from "../base/format.js";
-import { NOTES_HEADER, request } from "../base/server.js";
+import { notesOf, request } from "../base/server.js";
 import { isoTime, type Range, SECOND } from "../base/time.js";
-import type { Table } from "./schema.js";
+import { machineTags, type Table } from "./schema.js";
 
 export type Tags = Record<string, string>;
 export type Row = Record<string, unknown>;
@@ -38,7 +38,7 @@ export function warningsOf(signal: AbortSignal): Set<string> {
 /** Runs one of the page's own statements, whose results are bounded and need no more precision than `number` has. */
 export async function queryRows(q: string, signal: AbortSignal): Promise<Row[]> {
   const response = await request("api/v1/sql", { q, format: "json" }, signal);
-  const warning = response.headers.get(NOTES_HEADER);
+  const warning = notesOf(response);
   if (warning) {
     warningsOf(signal).add(warning);
   }
@@ -56,6 +56,9 @@ export function hasTags(table: Table, tags: Tags): string {
     if (!table.tags.includes(tag) && !table.fields.some(({ name }) => name === tag)) {
       return value === "" ? "true" : "false";
     }
+    if (tag === "point" && value !== "" && table.lasting_points?.includes(value)) {
+      return `starts_with("point", ${literal(value)})`;
+    }
     return value === "" ? `coalesce(CAST(${identifier(tag)} AS VARCHAR), '') = ''` : `${identifier(tag)} = ${literal(value)}`;
   });
   return conditions.length > 0 ? conditions.join(" AND ") : "true";
@@ -67,9 +70,9 @@ export function rowsOf(table: Table, tags: Tags, { from, to }: Range, ...conditi
   return `FROM ${table.sql} WHERE ${all.filter((it) => it !== "true").join(" AND ")}`;
 }
 
-/** The tags of a table as text in the columns `_t0`, `_t1` and so on, and the expressions to group them by. */
+/** The tags of a table's machines as text in the columns `_t0`, `_t1` and so on, and the expressions to group them by. */
 export function tagColumns(table: Table): { columns: string[]; aliases: string[]; keys: string[] } {
-  const keys = table.tags.map(identifier);
+  const keys = machineTags(table).map(identifier);
   const aliases = keys.map((_, at) => `_t${String(at)}`);
   return { keys, aliases, columns: keys.map((key, at) => `CAST(${key} AS VARCHAR) AS ${aliases[at] ?? ""}`) };
 }
@@ -78,7 +81,7 @@ export const groupBy = (keys: string[]): string => (keys.length > 0 ? `GROUP BY 
 
 /** The tags in a row that was selected with `tagColumns`. */
 export function tagsOfRow(table: Table, row: Row): Tags {
-  return Object.fromEntries(table.tags.map((tag, at) => [tag, String(row[`_t${String(at)}`] ?? "")]));
+  return Object.fromEntries(machineTags(table).map((tag, at) => [tag, String(row[`_t${String(at)}`] ?? "")]));
 }
 
 /** NULL in place of NaN and infinities. */

@@ -25,6 +25,7 @@ export class ImportControls {
     const rare = [
       this.field("separator", "Separator", "detected", [",", ";", "tab", "|"]),
       this.field("decimal", "Decimal sign", "detected", [".", ","]),
+      this.field("header", "Line of the header", "detected"),
       this.field("encoding", "Encoding", "Unicode", ["windows-1252"]),
       this.field("missing", "Missing values", "NaN, NULL, N/A"),
       this.field("text", "Text columns", "detected"),

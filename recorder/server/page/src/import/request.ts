@@ -28,7 +28,8 @@ interface Transfer {
 
 /** This uses XMLHttpRequest, because `fetch` does not report the progress of an upload. */
 export function send(name: string, content: Blob, options: ImportOptions, { onProgress, signal }: Transfer): Promise<Imported> {
-  const given = Object.entries(options).filter(([, value]) => value !== "");
+  // An empty list of tags is a choice too, and keeps the server from looking for any.
+  const given = Object.entries(options).filter(([option, value]) => value !== "" || option === "tags");
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted();
     const upload = new XMLHttpRequest();

@@ -6,6 +6,7 @@ import { formatExactTime, parseTime } from "../base/time.js";
 import { reachedColor } from "../charts/colors.js";
 import { type ColumnGroup, groupColumns, isNumeric, resolve } from "../data/fields.js";
 import { byTags, rankSeries } from "../data/ranking.js";
+import { machineTags } from "../data/schema.js";
 import { finite, groupBy, hasTags, queryRows, type Rows, rowsOf, tagColumns, type Tags, tagsOfRow } from "../data/sql.js";
 import type { PanelSpec } from "../view/view.js";
 import type { LoadRequest, PanelData, PanelKind } from "./kind.js";
@@ -63,7 +64,7 @@ async function seriesTable(spec: PanelSpec, request: LoadRequest): Promise<Table
   const all = await Promise.all(spec.series.map(resolve));
   const statistics = all.length === 1 && all.every(isNumeric) ? ["last", "min", "avg", "max"] : ["last"];
   const groups = await Promise.all(groupColumns(all).map((group) => groupRows(group, statistics, spec, request)));
-  const tags = [...new Set(all.flatMap((it) => it.table.tags))];
+  const tags = [...new Set(all.flatMap((it) => machineTags(it.table)))];
   const values = groups.flatMap((group) => group.values);
   const columns = [...new Set(values.map(({ name }) => name))];
   // Series of different tables with the same tags share a row.

@@ -9,7 +9,7 @@ use tidewire_query::arrow::datatypes::{DataType, FieldRef, Schema};
 use tidewire_query::{ReadScope, bind_parameters};
 use tonic::Status;
 
-use super::{DataResult, batches, data_response, parameters};
+use super::{DataResult, batches, data_response, parameters, with_notes};
 use crate::api_error::ApiError;
 use crate::auth::Caller;
 use crate::context::ServerContext;
@@ -54,7 +54,7 @@ pub(super) async fn execute(
     }
     let rows = context.start_sql(&sql, &scope).await?;
     let fields = rows.schema().fields().iter().map(|field| with_column_kind(field, rows.tags()));
-    let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+    let schema = with_notes(&Schema::new(fields.collect::<Vec<_>>()), rows.notes());
     data_response(schema, batches(rows))
 }
 
@@ -77,7 +77,7 @@ async fn execute_influxql(
 
     let fields = table.schema().fields().iter().zip(table.columns());
     let renamed_fields = fields.map(|(field, name)| field.as_ref().clone().with_name(name));
-    let schema = Arc::new(Schema::new(renamed_fields.collect::<Vec<_>>()));
+    let schema = with_notes(&Schema::new(renamed_fields.collect::<Vec<_>>()), table.notes());
     let renamed_batches: Vec<_> = table
         .batches()
         .iter()

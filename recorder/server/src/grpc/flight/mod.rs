@@ -26,7 +26,7 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt};
 use hyper::HeaderMap;
 use tidewire_query::arrow::array::RecordBatch;
-use tidewire_query::arrow::datatypes::SchemaRef;
+use tidewire_query::arrow::datatypes::{Schema, SchemaRef};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::auth::Caller;
@@ -56,6 +56,15 @@ fn internal(error: impl Display) -> Status {
 
 fn invalid_argument(error: impl Display) -> Status {
     Status::invalid_argument(error.to_string())
+}
+
+/// Flight has no place for warnings, so the schema carries them, one in each line.
+fn with_notes(schema: &Schema, notes: &[String]) -> SchemaRef {
+    let mut schema = schema.clone();
+    if !notes.is_empty() {
+        schema.metadata.insert("tidewire:notes".to_owned(), notes.join("\n"));
+    }
+    Arc::new(schema)
 }
 
 /// Encodes batches as Flight data.

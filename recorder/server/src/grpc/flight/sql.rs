@@ -33,7 +33,7 @@ use super::prepared::StatementHandle;
 use super::tables::{CATALOG, TABLE_TYPE};
 use super::{
     DataResult, InfoResult, Reply, batches, data_response, grafana, internal, invalid_argument,
-    parameters,
+    parameters, with_notes,
 };
 use crate::api_error::ApiError;
 use crate::auth::{Caller, credential};
@@ -69,9 +69,9 @@ impl FlightSqlHandler {
     /// The columns of a result as the caller gets them.
     pub(super) fn sent_schema(&self, rows: &SqlRows) -> SchemaRef {
         if self.is_grafana {
-            grafana::readable_schema(rows.schema())
+            with_notes(&grafana::readable_schema(rows.schema()), rows.notes())
         } else {
-            rows.schema().clone()
+            with_notes(rows.schema(), rows.notes())
         }
     }
 

@@ -25,6 +25,8 @@ pub fn router() -> OpenApiRouter {
         .routes(routes!(v1::schema::tags))
         .routes(routes!(v1::incidents::get))
         .routes(routes!(v1::incidents::review))
+        .routes(routes!(v1::fleet::get))
+        .routes(routes!(v1::fleet::post, v1::fleet::delete))
         .routes(routes!(v1::alerts::get))
         .routes(routes!(v1::alerts::put_rule, v1::alerts::delete_rule))
         .routes(routes!(v1::alerts::post_silence, v1::alerts::delete_silence))

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::response::Response;
 use hyper::Method;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::Effect;
@@ -119,6 +120,7 @@ async fn execute(
         scope,
         cancellation: query.cancellation(),
         is_chunked: output.chunk_rows.is_some(),
+        deleted: Mutex::default(),
     };
 
     if let Some(chunk_rows) = output.chunk_rows {
@@ -132,7 +134,9 @@ async fn execute(
     }
     let respond = move || {
         let mut allowance = job.context.answer_memory.allowance();
-        output.whole(|sink| job.run(&mut allowance, sink))
+        let mut response = output.whole(|sink| job.run(&mut allowance, sink))?;
+        crate::response::add_notes(&mut response, &job.deleted.lock());
+        Ok(response)
     };
     permit.run_blocking(respond).await?
 }
@@ -152,6 +156,8 @@ struct InfluxQlJob {
     scope: ReadScope,
     cancellation: Cancellation,
     is_chunked: bool,
+    /// What each `DELETE` has removed. It goes into a header, since the body is that of InfluxDB.
+    deleted: Mutex<Vec<String>>,
 }
 
 impl InfluxQlJob {
@@ -197,6 +203,7 @@ impl InfluxQlJob {
             Effect::Read => allowance.run(&budget.options(), &is_cancelled, run)?,
             _ => run(&budget.options())?,
         };
+        self.deleted.lock().extend(result.deleted.clone());
         budget.spend(require_whole(result, &self.scope)?)
     }
 }

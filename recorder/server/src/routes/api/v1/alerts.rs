@@ -20,9 +20,9 @@ use crate::api_error::ApiError;
 use crate::auth::authorization::AlertAdmin;
 use crate::auth::{Authorized, Caller, Read, Write};
 use crate::context::ServerContext;
-use crate::documents::{Collection, Documents};
 use crate::request::{Parameters, must_be_new, parse_json};
 use crate::response;
+use tidewire_store::documents::{Collection, Documents};
 
 const MAX_BODY_BYTES: usize = 64 << 10;
 
@@ -78,7 +78,7 @@ pub async fn put_rule(
             let text = format!("there is a rule {name:?} already: choose another name");
             return Err(ApiError::new(412, text));
         }
-        documents.save(Collection::AlertRules, &name, &yaml)
+        Ok(documents.save(Collection::AlertRules, &name, &yaml)?)
     };
     change_and_reload(&context, save).await?;
     Ok(response::no_content())
@@ -98,7 +98,7 @@ pub async fn delete_rule(
     let unknown =
         format!("there is no saved rule {name:?}; a rule from the server's file is removed there");
     let existed = change_and_reload(&context, move |documents, _| {
-        documents.delete(Collection::AlertRules, &name)
+        Ok(documents.delete(Collection::AlertRules, &name)?)
     })
     .await?;
     if !existed {
@@ -156,7 +156,7 @@ pub async fn delete_silence(
     authorize_silencing(&caller)?;
     let id = parameters.get("id").unwrap_or_default().to_owned();
     let existed = change_and_reload(&context, move |documents, _| {
-        documents.delete(Collection::Silences, &id)
+        Ok(documents.delete(Collection::Silences, &id)?)
     })
     .await?;
     if !existed {

@@ -14,9 +14,9 @@ use tidewire_text::hex;
 
 use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, Read, Write};
-use crate::documents::{Collection, Documents};
 use crate::request::{Parameters, parse_json};
 use crate::response;
+use tidewire_store::documents::{Collection, Documents};
 
 const MAX_BODY_BYTES: usize = 8 << 10;
 

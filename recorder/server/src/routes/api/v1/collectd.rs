@@ -85,12 +85,12 @@ impl ValueList {
     fn add(&self, batch: &mut Batch, destination: &Destination) -> Result<u64, SeriesRefusal> {
         let named = self.dsnames.iter().zip(&self.values);
         let fields: Vec<(&str, f64)> =
-            named.filter_map(|(name, value)| Some((name.as_str(), (*value)?))).collect();
+            named.filter_map(|(name, value)| Some((field_name(name), (*value)?))).collect();
         if fields.is_empty() || self.plugin.is_empty() {
             return Ok(0);
         }
 
-        let rows = batch.rows(&destination.table(&self.plugin));
+        let rows = batch.rows_if_room(&destination.table(&self.plugin));
         let tags = [
             ("host", self.host.as_str()),
             ("instance", &self.plugin_instance),
@@ -99,14 +99,19 @@ impl ValueList {
         ];
         let tags = tags.into_iter().filter(|(_, value)| !value.is_empty());
         rows.table().admit(tags.clone())?;
+        rows.table().admit_fields(fields.iter().map(|(name, _)| *name))?;
 
         for (name, value) in fields {
-            // The name `time` belongs to the timestamp.
-            let column = rows.column(if name == "time" { "time_" } else { name }, Kind::Float);
+            let column = rows.column(name, Kind::Float);
             rows.set(column, Value::Float(value));
         }
         let series = rows.series(tags);
         rows.end(series, self.time_ns().unwrap_or_default());
         Ok(1)
     }
+}
+
+/// The name `time` belongs to the timestamp.
+fn field_name(source_name: &str) -> &str {
+    if source_name == "time" { "time_" } else { source_name }
 }

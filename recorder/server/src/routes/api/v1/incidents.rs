@@ -67,7 +67,8 @@ fn keep_readable_topics(snapshot: &mut Value, caller: &Caller) -> bool {
         |item: &Value| item["topic"].as_str().is_none_or(|topic| caller.may_read(topic));
     let listed = snapshot["topics"].as_array().into_iter().flatten();
     let topics: Vec<Value> = listed.filter(|topic| is_readable(topic)).cloned().collect();
-    if topics.is_empty() {
+    // A snapshot that was left out has no topics to tell who may know of it.
+    if topics.is_empty() && !(caller.reads_all() && snapshot["left_out"].is_string()) {
         return false;
     }
 

@@ -12,9 +12,9 @@ use tidewire_text::hex;
 
 use crate::api_error::ApiError;
 use crate::auth::{Authorized, PerRequest, Permission, Read};
-use crate::documents::Collection;
 use crate::request::{Parameters, parse_json};
 use crate::response;
+use tidewire_store::documents::Collection;
 
 const MAX_BODY_BYTES: usize = 32 << 10;
 /// A link's id is this many bytes of the hash of its fragment.

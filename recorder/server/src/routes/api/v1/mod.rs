@@ -5,6 +5,7 @@ pub mod annotations;
 pub mod boards;
 pub mod cluster;
 pub mod collectd;
+pub mod fleet;
 pub mod foxglove;
 pub mod graph;
 pub mod import;

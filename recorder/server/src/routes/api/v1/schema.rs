@@ -42,6 +42,12 @@ struct ListedTable {
     #[serde(skip_serializing_if = "Option::is_none")]
     to: Option<i64>,
     tags: Vec<String>,
+    /// The tags that identify a machine, unless those are all of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    machine: Option<Vec<String>>,
+    /// Detectors call a topic's machines so, whose collection points begin with these names.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    lasting_points: Vec<String>,
     fields: Vec<ListedField>,
 }
 
@@ -57,6 +63,7 @@ struct ListedField {
 impl ListedTable {
     fn new(schema: TableSchema, units: Option<&Units>) -> Self {
         let TableSchema { name, type_name, table, rows, times, tags, fields, .. } = schema;
+        let machine = Some(schema.machine).filter(|machine| *machine != tags);
         let mut listed_fields = Vec::new();
         for field in fields {
             let mut unit = field.unit;
@@ -82,6 +89,8 @@ impl ListedTable {
             from: times.map(|(first, _)| first.div_euclid(1000)),
             to: times.map(|(_, last)| last.saturating_add(999).div_euclid(1000)),
             tags,
+            machine,
+            lasting_points: schema.lasting_points,
             fields: listed_fields,
             name,
         }

@@ -11,7 +11,6 @@ use axum::extract::Request;
 use axum::extract::ws::{Message as Frame, WebSocket, close_code};
 use axum::response::Response;
 use serde_json::json;
-use tidewire_query::arrow::array::RecordBatch;
 use tidewire_query::{Encoder, Encoding};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -21,7 +20,7 @@ use super::websocket::{self, PING_INTERVAL, close_frame};
 use crate::api_error::ApiError;
 use crate::auth::{Authorized, Caller, Read};
 use crate::context::ServerContext;
-use crate::live::{LiveMessage, LiveQuery, MessageFormat, check_patterns};
+use crate::live::{LiveMessage, LiveQuery, LiveRows, MessageFormat, check_patterns};
 use crate::request::Parameters;
 
 const MAX_INTERVAL_SECONDS: f64 = 86_400.0;
@@ -133,7 +132,7 @@ async fn relay(
     }
 }
 
-type LiveResult = Result<Vec<RecordBatch>, ApiError>;
+type LiveResult = Result<LiveRows, ApiError>;
 
 enum UpdateSource {
     Tables(Receiver<LiveMessage>),
@@ -195,15 +194,18 @@ fn encode_message(message: LiveMessage) -> Option<Frame> {
     })
 }
 
-/// Encodes a result as `{"rows": […]}`.
-fn encode_result(result: &[RecordBatch]) -> Result<String, ApiError> {
+/// Encodes a result as `{"rows": […]}`, with `"notes"` if it has any.
+fn encode_result(result: &LiveRows) -> Result<String, ApiError> {
     let mut json = b"{\"rows\":".to_vec();
-    if let Some(first) = result.first() {
+    if let Some(first) = result.batches.first() {
         let mut encoder = Encoder::new(Encoding::Json, &first.schema())?;
-        for batch in result {
+        for batch in &result.batches {
             json.extend(encoder.put(batch)?);
         }
         json.extend(encoder.end()?);
+    }
+    if !result.notes.is_empty() {
+        json.extend(format!(",\"notes\":{}", json!(result.notes)).bytes());
     }
     json.push(b'}');
     Ok(String::from_utf8_lossy(&json).into_owned())

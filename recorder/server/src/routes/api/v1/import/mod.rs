@@ -32,7 +32,8 @@ const MAX_FILE_BYTES: usize = 1 << 30;
         ("table" = Option<String>, Query, description = "The table that the rows go to, instead of one named after the file."),
         ("events" = Option<bool>, Query, description = "Make an event table, also if no rows share series and time."),
         ("exact" = Option<String>, Query, description = "Comma-separated columns to store as exact decimals."),
-        ("tags" = Option<String>, Query, description = "Comma-separated tag columns. `time`, `zone` and the other CSV options of `/ingest` apply too."),
+        ("tags" = Option<String>, Query, description = "Comma-separated tag columns; without this parameter they are found from the rows. `time`, `zone` and the other CSV options of `/ingest` apply too."),
+        ("header" = Option<u64>, Query, description = "The line with the names of the columns, from 1."),
         ("sheet" = Option<String>, Query, description = "The only sheet of a workbook to import."),
         ("db" = Option<String>, Query, description = "The database for line protocol and annotated CSV."),
         ("preview" = Option<bool>, Query, description = "Store nothing, and also return how the file is read and its first rows."),
@@ -119,11 +120,14 @@ fn import_settings(parameters: &Parameters) -> Result<Settings, ApiError> {
     settings.database = parameters.get("db").map(str::to_owned);
     settings.options.table = parameters.get("table").map(str::to_owned);
 
+    settings.header_line = parameters.get("header").map(header_line).transpose()?;
+    settings.finds_tags = parameters.all().all(|(name, _)| name != "tags");
+
     let mut csv = CsvOptions::default();
     for (name, value) in parameters.all() {
         match name {
             // These are read elsewhere. `u` and `p` are the user and the password.
-            "name" | "table" | "events" | "sheet" | "db" | "preview" | "u" | "p" => {}
+            "name" | "table" | "events" | "sheet" | "db" | "header" | "preview" | "u" | "p" => {}
             "exact" => {
                 let columns = value.split(',').filter(|column| !column.is_empty());
                 settings.exact.extend(columns.map(str::to_owned));
@@ -133,8 +137,15 @@ fn import_settings(parameters: &Parameters) -> Result<Settings, ApiError> {
         }
     }
     settings.options.reading = csv.reading();
-    settings.options.tags = csv.tags;
+    settings.options.tags = csv.tags.into_iter().filter(|tag| !tag.is_empty()).collect();
     Ok(settings)
+}
+
+fn header_line(text: &str) -> Result<u64, ApiError> {
+    let line = text.parse().ok().filter(|line| *line > 0);
+    line.ok_or_else(|| {
+        ApiError::new(400, format!("header is {text:?}: write a line's number, from 1"))
+    })
 }
 
 fn set_csv_option(csv: &mut CsvOptions, name: &str, value: &str) -> Result<(), ApiError> {
