@@ -119,7 +119,7 @@ fn requests() -> Vec<Request> {
     let collectd = r#"[{"values": [1], "dstypes": ["gauge"], "dsnames": ["value"], "time": 1, "host": "a", "plugin": "secret", "type": "t"}]"#;
     let flux = r#"from(bucket: "tidewire") |> range(start: 0)"#;
 
-    let routes: [(Needs, &str, &str, &[u8]); 58] = [
+    let routes: [(Needs, &str, &str, &[u8]); 61] = [
         // Monitoring.
         (Needs::Nothing, "GET /ping", PLAIN, b""),
         (Needs::Nothing, "GET /health", PLAIN, b""),
@@ -146,6 +146,10 @@ fn requests() -> Vec<Request> {
         (Needs::Read, "POST /api/v1/links", JSON, br##"{"fragment": "#/look?table=secret"}"##),
         (Needs::Admin, "GET /api/v1/links", PLAIN, b""),
         (Needs::Admin, "DELETE /api/v1/links?id=a", PLAIN, b""),
+        // These need a robot: `fleet.rs` tries them with a real one.
+        (Needs::Read, "GET /api/v1/fleet", PLAIN, b""),
+        (Needs::Admin, "POST /api/v1/fleet/requests", JSON, br#"{"robot": "a", "from": "1m"}"#),
+        (Needs::Admin, "DELETE /api/v1/fleet/requests?id=a", PLAIN, b""),
         // The other pages of the dashboard, and streams.
         (Needs::Read, "GET /api/v1/sql?q=SHOW+DATABASES", PLAIN, b""),
         (Needs::Read, "GET /api/v1/schema", PLAIN, b""),

@@ -116,7 +116,9 @@ fn flip_each_file(setup: Setup, expected_kinds: &[&str]) {
         // of a tier's columns.
         let is_derived =
             ["lock", "cluster/committed", ".columns"].iter().any(|part| text(name).contains(part));
-        if is_derived || file.metadata().unwrap().len() == 0 {
+        // The server was killed, perhaps before it had renamed a draft. Nothing ever reads that.
+        let is_draft = name.extension().is_some_and(|extension| extension == "new");
+        if is_derived || is_draft || file.metadata().unwrap().len() == 0 {
             continue;
         }
 

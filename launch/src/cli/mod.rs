@@ -3,6 +3,7 @@
 
 mod analytics;
 mod bus;
+mod fleet;
 mod launch;
 mod paths;
 mod query;
@@ -42,6 +43,9 @@ pub enum Command {
     /// Manage a Raft cluster: its leader, followers and replicas
     #[command(subcommand)]
     Cluster(cluster::Command),
+    /// Show an office's robots, fetch their data, and issue credentials
+    #[command(subcommand)]
+    Fleet(fleet::Command),
     /// Send line protocol to a server
     Write(write::Args),
     /// Manage the access tokens of a server
@@ -129,6 +133,7 @@ impl Command {
             Self::Init(args) => init::run(&args, json),
             Self::Serve(args) => serve::run(&args, json),
             Self::Cluster(command) => cluster::run(&command, json),
+            Self::Fleet(command) => fleet::run(&command, json),
             Self::Write(args) => write::run(&args, json),
             Self::Token(command) => token::run(&command, json),
             Self::Rules(command) => rules::run(&command, json),

@@ -81,6 +81,7 @@ fn every_time_range_takes_the_same_forms() {
         "delete -d r --table t",
         "detect -d r",
         "export -d r -o f",
+        "fleet fetch robot1",
         "forecast -d r",
         "replay -d r",
         "stream SQL",

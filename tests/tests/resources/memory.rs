@@ -267,6 +267,41 @@ fn many_small_tables_share_the_limit_of_series() {
     server.write_lines(line(7));
 }
 
+/// Sends 12 MB of new names, and returns how the last ones were refused.
+fn flood(server: &Server, request: &str, point: impl Fn(String) -> String) -> String {
+    let mut answer = String::new();
+    for batch in 0..12 {
+        let names = (batch * 1000..(batch + 1) * 1000).map(|id| format!("n{id:01000}"));
+        let body = String::from_iter(names.map(&point));
+        answer = server.call(request, &["Content-Type: application/x-ndjson"], body).1;
+    }
+    answer
+}
+
+#[test]
+fn names_of_tables_and_fields_share_the_limit_of_series() {
+    type PointNamed = fn(String) -> String;
+    let points: [(&str, PointNamed); 4] = [
+        ("POST /write", |name| format!("{name} v=1\n")),
+        ("POST /write", |name| format!("known {name}=1\n")),
+        ("POST /ingest", |name| format!(r#"{{"measurement":"{name}","value":1}}"#) + "\n"),
+        ("POST /ingest", |name| {
+            format!(r#"{{"measurement":"known","fields":{{"{name}":1}}}}"#) + "\n"
+        }),
+    ];
+    for (request, point) in points {
+        let sandbox = Sandbox::new();
+        let server = small_server(&sandbox, "-d plant");
+        server.write_lines("known v=1 1\n");
+
+        let refusal = flood(&server, request, point);
+
+        assert!(refusal.contains("no more series fit"), "{request}: {refusal:.300}");
+        server.write_lines("known v=2 2\n");
+        assert_eq!(server.sql("SELECT count(v) FROM known"), "2");
+    }
+}
+
 #[test]
 fn an_import_ends_at_the_limit_of_series() {
     let sandbox = Sandbox::new();

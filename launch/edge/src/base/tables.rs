@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde::Serialize;
+use tidewire_store::description::{Descriptions, TableDescription};
 use tidewire_store::tables::Named;
 use tidewire_store::{Field, LogicalType, StoreError, StoreReader, TableView};
 use tidewire_table::Layer;
@@ -28,6 +29,12 @@ pub struct TableSummary {
     pub events: bool,
     pub tags: Vec<String>,
     pub fields: BTreeMap<String, &'static str>,
+    /// The unit of each field for which an import has found one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub units: BTreeMap<String, String>,
+    /// The columns that the table has declared to identify its machines.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub machine: Option<Vec<String>>,
     /// The times of the first and the last row, in ns since the Unix epoch.
     pub first: Option<i64>,
     pub last: Option<i64>,
@@ -39,6 +46,8 @@ pub fn list(reader: &StoreReader) -> (Vec<TableSummary>, Vec<String>) {
     let mut problems = Vec::new();
     let tables = reader.tables();
     let topics = reader.topics();
+    // `verify` reports a damaged file of descriptions, and the rows can be listed without it.
+    let descriptions = Descriptions::read(reader.dir()).unwrap_or_default();
     for named in tables.catalog().named(topics.iter().map(|topic| &*topic.meta.name)) {
         // Tables share files, so the same error repeats.
         let mut report = |problem: String| {
@@ -59,12 +68,18 @@ pub fn list(reader: &StoreReader) -> (Vec<TableSummary>, Vec<String>) {
             report(error.to_string());
             stored_rows(&view)
         });
-        summaries.push(summary(named, &view, rows));
+        let description = descriptions.of(&named.name.database, &named.name.name);
+        summaries.push(summary(named, &view, rows, description));
     }
     (summaries, problems)
 }
 
-fn summary(named: Named, view: &TableView, rows: u64) -> TableSummary {
+fn summary(
+    named: Named,
+    view: &TableView,
+    rows: u64,
+    description: TableDescription,
+) -> TableSummary {
     let times = time_span(view);
     let mut tags: Vec<String> = view.all_series().tags().map(|tag| tag.to_string()).collect();
     tags.sort_unstable();
@@ -80,6 +95,8 @@ fn summary(named: Named, view: &TableView, rows: u64) -> TableSummary {
         events: view.arrival().is_some(),
         tags,
         fields: view.fields().iter().enumerate().map(field).collect(),
+        units: description.units,
+        machine: description.machine,
         first: times.map(|(first, _)| first),
         last: times.map(|(_, last)| last),
     }

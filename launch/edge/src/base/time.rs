@@ -75,6 +75,11 @@ pub fn instant(text: &str) -> Result<i64, Usage> {
     })
 }
 
+/// Whether [`instant`] counts this text back from the present.
+pub fn is_age(text: &str) -> bool {
+    ago(text).is_some()
+}
+
 /// Reads a date, or a date and a time without a zone.
 fn as_utc(text: &str) -> Option<Timestamp> {
     let civil: jiff::civil::DateTime = text.parse().ok()?;

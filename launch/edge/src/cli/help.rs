@@ -11,7 +11,7 @@ use crate::base::wrap;
 /// Every command of the full program, under the task that it serves.
 pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Get started", &["demo", "init", "doctor"]),
-    ("Run a system", &["up", "check", "graph", "latency", "agent", "health"]),
+    ("Run a system", &["up", "check", "graph", "latency", "agent", "fleet", "health"]),
     (
         "Inspect and feed the bus",
         &["topic", "node", "why", "sim", "bridge", "ingress", "qos", "idl"],

@@ -85,7 +85,7 @@ pub enum Benchmark {
     Sites,
     /// The latency of the demo with and without the resource manager, alone and beside `stress-ng`
     Path,
-    /// `detect` and `forecast` on public data (NAB, SKAB, Tennessee Eastman, UCR, ETT, ASD)
+    /// `detect` and `forecast` on simulated arms and public data (NAB, SKAB, Tennessee Eastman, UCR, a UR10e, turbines, ETT, ASD)
     Detect,
     /// HTTP writes and queries against VictoriaMetrics and InfluxDB (`apt-get install victoria-metrics influxdb`)
     Tsdb,

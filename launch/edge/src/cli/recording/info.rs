@@ -38,7 +38,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let topics = reader.topics();
     let (tables, table_problems) = tables::list(&reader);
     let tiers = edition::current().tier_usage(dir)?;
-    let snapshots = tidewire_capture::snapshots::finished(dir)?;
+    let snapshots = tidewire_capture::snapshots::finished_as_listed(dir)?;
 
     if json {
         let list: Vec<_> = topics.iter().map(topic_json).collect();
@@ -134,7 +134,11 @@ fn render_topics(topics: &[TopicSummary]) -> String {
 fn render_tables(tables: &[TableSummary]) -> String {
     let rows = tables.iter().map(|table| {
         let time = |time: Option<i64>| time.map_or_else(|| "-".into(), output::time);
-        let fields: Vec<String> = table.fields.keys().cloned().collect();
+        let with_unit = |field: &String| match table.units.get(field) {
+            Some(unit) => format!("{field} [{unit}]"),
+            None => field.clone(),
+        };
+        let fields: Vec<String> = table.fields.keys().map(with_unit).collect();
         vec![
             if table.events { format!("{} (events)", table.name) } else { table.name.clone() },
             count(table.rows),
