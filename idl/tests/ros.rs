@@ -192,6 +192,26 @@ fn an_installation_is_a_folder_of_types() {
 }
 
 #[test]
+fn messages_nest_no_deeper_than_structs() {
+    let link = |index: usize| {
+        let text = if index == 0 {
+            "int32 angle\n".to_owned()
+        } else {
+            format!("Link{} next\n", index - 1)
+        };
+        (format!("arm/msg/Link{index}.msg"), text)
+    };
+    let files: Vec<_> = (0..200).map(link).collect();
+    let dir = folder_with(&Vec::from_iter(files.iter().map(|(name, text)| (&**name, &**text))));
+
+    let mut types = TypeRegistry::new();
+    let loaded = types.load(dir.path()).unwrap();
+
+    assert!(types.get("arm/msg/Link60").is_some() && types.get("arm/msg/Link64").is_none());
+    assert!(loaded.unusable.iter().all(|error| error.to_string().contains("nest deeper than 64")));
+}
+
+#[test]
 fn an_unusable_file_does_not_affect_the_others() {
     let dir = folder_with(&[
         ("silo/msg/Fill.msg", "float64 at\n"),

@@ -2,14 +2,14 @@
 //! be defined, none may contain itself or nest too deeply, and each must be within the codec's
 //! limits.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use super::ParsedSource;
 use super::cursor::Parser;
-use super::references::{collect_descriptor, referenced_types};
+use super::nesting::{NestingCheck, NestingError};
+use super::references::collect_descriptor;
 use super::scope::Symbol;
 use crate::cdr::Codec;
-use crate::cdr::plan::MAX_DEPTH;
 
 impl Parser<'_> {
     /// Ends parsing. The result is valid only if no problem was reported.
@@ -28,22 +28,14 @@ impl Parser<'_> {
     }
 
     fn check_nesting(&self) -> Result<(), NestingError> {
-        let mut heights = HashMap::new();
-        for name in self.parsed.types.keys() {
-            self.height(name, &mut heights, 0)?;
-        }
-        Ok(())
+        let mut nesting = NestingCheck::new(&self.parsed.types);
+        self.parsed.types.keys().try_for_each(|name| nesting.check(name))
     }
 
     fn report_nesting(&mut self, error: &NestingError) {
-        let (culprit, help) = match error {
-            NestingError::Recursive(name) => {
-                (name, "recursive types are not supported; refer to it by an id instead")
-            }
-            NestingError::Deep(name) => (name, "flatten them"),
-        };
+        let (NestingError::Recursive(culprit) | NestingError::Deep(culprit)) = error;
         let span = self.definition_spans.get(culprit).copied().unwrap_or_default();
-        self.problems.add(span, error.to_string(), Some(help.into()));
+        self.problems.add(span, error.to_string(), Some(error.help().into()));
     }
 
     /// Compiles each complete type, so that one that is too large is reported at its definition.
@@ -78,46 +70,4 @@ impl Parser<'_> {
             self.problems.add(span, format!("`{name}` is declared but never defined"), help);
         }
     }
-
-    /// How many levels of named types lie below a type. `heights` remembers the results, and holds
-    /// `None` for a type that is still being measured: meeting that again is recursion.
-    fn height(
-        &self,
-        name: &str,
-        heights: &mut HashMap<String, Option<usize>>,
-        depth: usize,
-    ) -> Result<usize, NestingError> {
-        match heights.get(name) {
-            Some(Some(height)) => return Ok(*height),
-            Some(None) => return Err(NestingError::Recursive(name.to_owned())),
-            None => {}
-        }
-
-        // This is checked on the way down, before a long chain of types overflows the stack.
-        if depth >= MAX_DEPTH {
-            return Err(NestingError::Deep(name.to_owned()));
-        }
-
-        heights.insert(name.to_owned(), None);
-        let mut height = 0;
-        if let Some(definition) = self.parsed.types.get(name) {
-            for part in referenced_types(definition) {
-                height = height.max(1 + self.height(part, heights, depth + 1)?);
-            }
-        }
-
-        if height >= MAX_DEPTH {
-            return Err(NestingError::Deep(name.to_owned()));
-        }
-        heights.insert(name.to_owned(), Some(height));
-        Ok(height)
-    }
-}
-
-#[derive(Debug, thiserror::Error)]
-enum NestingError {
-    #[error("`{0}` contains itself")]
-    Recursive(String),
-    #[error("types nest deeper than {MAX_DEPTH} at `{0}`")]
-    Deep(String),
 }

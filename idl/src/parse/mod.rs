@@ -26,6 +26,7 @@ mod inline;
 mod keylist;
 mod lexer;
 mod macros;
+pub(crate) mod nesting;
 mod operator;
 mod paste;
 mod pragma;

@@ -83,8 +83,13 @@ impl TypeRegistry {
         let LoadProgress { added, mut unusable } = progress;
         self.link_messages_to_idl(&added);
         self.build_handles();
+        let mut refused = Vec::new();
         for file in &added {
-            unusable.extend(self.reject_unusable_types(file));
+            unusable.extend(self.report_unusable_types(file, &mut refused));
+        }
+        for name in refused {
+            self.types.remove(&name);
+            self.handles.remove(&name);
         }
         drop_repeated_errors(&mut unusable);
 

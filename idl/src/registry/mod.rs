@@ -34,6 +34,7 @@ pub use load::Loaded;
 use crate::descriptor::{Definition, TypeHandle};
 use crate::error::IdlError;
 use crate::fixed::FixedType;
+use crate::parse::nesting::NestingCheck;
 use crate::parse::ros::{self, InterfaceFile};
 use crate::parse::{self, ParseContext, ParsedSource, SourceText, read};
 
@@ -255,11 +256,18 @@ impl TypeRegistry {
 
     /// Makes the handles of new types, and of old ones that become complete by them.
     fn build_handles(&mut self) {
+        let mut nesting = NestingCheck::new(&self.types);
         for name in std::mem::take(&mut self.incomplete) {
             let definition = self.types.get(&name);
             if !matches!(definition, Some(Definition::Struct { .. } | Definition::Union { .. }))
                 || FixedType::named(&name).is_some()
             {
+                continue;
+            }
+
+            // Each descriptor copies all its parts, so those of a long chain would take gigabytes.
+            if nesting.check(&name).is_err() {
+                self.handles.remove(&name);
                 continue;
             }
 

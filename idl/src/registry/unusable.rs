@@ -10,6 +10,7 @@ use super::TypeRegistry;
 use super::load::AddedFile;
 use crate::cdr::Codec;
 use crate::error::{Diagnostic, Diagnostics, IdlError};
+use crate::parse::nesting::NestingCheck;
 use crate::parse::{self, ros};
 
 struct TypeProblem {
@@ -20,23 +21,21 @@ struct TypeProblem {
 }
 
 impl TypeRegistry {
-    /// Returns one error for all unusable types of a file. Those that the codec refuses are
-    /// removed; those that lack others stay, as a later file may complete them.
-    pub(super) fn reject_unusable_types(&mut self, file: &AddedFile) -> Option<IdlError> {
+    /// Returns one error for all unusable types of a file. Those beyond a limit are added to
+    /// `refused`; those that lack others are not, as a later file may complete them.
+    pub(super) fn report_unusable_types(
+        &self,
+        file: &AddedFile,
+        refused: &mut Vec<String>,
+    ) -> Option<IdlError> {
         let mut problems = Vec::new();
         for name in file.type_names.iter().filter(|name| !file.derived.contains(*name)) {
-            // This finds recursive messages. For IDL the parser has done so.
+            // For IDL the parser has made these checks.
             if ros::is_interface_file(&file.path)
-                && let Some(handle) = self.handles.get(name)
-                && let Err(error) = Codec::new(handle)
+                && let Some(problem) = self.limit_problem(name)
             {
-                problems.push(TypeProblem {
-                    type_name: name.clone(),
-                    message: error.to_string(),
-                    help: None,
-                });
-                self.types.remove(name);
-                self.handles.remove(name);
+                problems.push(problem);
+                refused.push(name.clone());
             }
             if self.incomplete.contains(name)
                 && let Some(definition) = self.types.get(name)
@@ -58,6 +57,18 @@ impl TypeRegistry {
         let text = parse::read(&file.path).map_or(String::new(), |source| source.text.into_owned());
         let diagnostics = problems.into_iter().map(|problem| problem.locate(&file.path, &text));
         Some(IdlError::Source(Diagnostics(diagnostics.collect())))
+    }
+
+    /// The problem with a type that contains itself, nests too deeply, or is too large.
+    fn limit_problem(&self, name: &str) -> Option<TypeProblem> {
+        let type_name = name.to_owned();
+        if let Some(handle) = self.handles.get(name) {
+            let message = Codec::new(handle).err()?.to_string();
+            return Some(TypeProblem { type_name, message, help: None });
+        }
+        let error = NestingCheck::new(&self.types).check(name).err()?;
+        let message = format!("unusable type description: {error}");
+        Some(TypeProblem { type_name, message, help: Some(error.help().into()) })
     }
 
     /// The problem with using a type, if it is missing or itself lacks others.
