@@ -28,7 +28,7 @@ const FOLDER_LAYERS: [(&str, &str); 4] = [
     (
         "recorder/store",
         "files base lock journal catalog index samples v1 rows recovery reader engine rollups maintenance
-        deletion correction replication store load documents machine description fuzzing deprecated",
+        deletion correction replication store load documents machine description identity backup_times fuzzing deprecated",
     ),
     ("recorder/query", "error output source sql rollup influxql continuous distributed engine deprecated"),
 ];

@@ -1,5 +1,5 @@
-//! The TLS set-up of all clients and servers: one crypto provider, and certificates and keys from
-//! PEM files.
+//! The TLS set-up of all clients and servers: one crypto provider, one set of trusted authorities,
+//! and certificates and keys from PEM files.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
@@ -20,6 +20,7 @@ use rustls::{
     ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, SupportedProtocolVersion,
     WantsVerifier,
 };
+use ureq::tls::{Certificate, TlsConfig};
 
 /// A certificate or key cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -55,6 +56,42 @@ pub fn server(
     versions: &[&'static SupportedProtocolVersion],
 ) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, rustls::Error> {
     ServerConfig::builder_with_provider(provider()).with_protocol_versions(versions)
+}
+
+/// The public authorities, which are built in: a robot's image may have none, or outdated ones.
+pub const PUBLIC_AUTHORITIES: &[CertificateDer<'static>] = webpki_root_certs::TLS_SERVER_ROOT_CERTS;
+
+/// The authorities that every client trusts unless it is given its own: the public ones, and those
+/// of the system, or of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+fn default_authorities() -> Vec<CertificateDer<'static>> {
+    let mut authorities = rustls_native_certs::load_native_certs().certs;
+    authorities.retain(|authority| !PUBLIC_AUTHORITIES.contains(authority));
+    authorities.extend_from_slice(PUBLIC_AUTHORITIES);
+    authorities
+}
+
+/// The default authorities, for a client that makes its own connection.
+pub fn default_roots() -> RootCertStore {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(default_authorities());
+    roots
+}
+
+/// The TLS of an HTTP client for `url` that follows no redirects. Plain HTTP needs no authorities,
+/// so their files are not read for it.
+pub fn for_url(url: &str) -> TlsConfig {
+    if url.starts_with("http:") { TlsConfig::default() } else { https() }
+}
+
+/// The TLS of an HTTP client that trusts the default authorities.
+pub fn https() -> TlsConfig {
+    https_trusting(&default_authorities())
+}
+
+/// The TLS of an HTTP client that trusts only these authorities.
+pub fn https_trusting(authorities: &[CertificateDer<'_>]) -> TlsConfig {
+    let roots = authorities.iter().map(|der| Certificate::from_der(der).to_owned());
+    TlsConfig::builder().root_certs(roots.into()).build()
 }
 
 /// Reads the certificates of a file. There is at least one.

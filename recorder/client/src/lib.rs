@@ -46,3 +46,5 @@ pub use deprecated::*;
 pub use error::{BufferError, ClientError};
 pub use options::{ClientOptions, Compression, Precision};
 pub use response::LineError;
+#[doc(hidden)]
+pub use response::parse_retry_after;

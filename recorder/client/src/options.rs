@@ -22,7 +22,8 @@ pub struct ClientOptions {
     pub token: Option<String>,
     /// A file that holds the token. It is read again when the server refuses the token.
     pub token_file: Option<PathBuf>,
-    /// Certificates (PEM) that may sign the server's own, instead of the public authorities.
+    /// Certificates (PEM) that may sign the server's own, instead of the public authorities and the
+    /// system's.
     pub ca_file: Option<PathBuf>,
     /// How bodies are compressed.
     #[doc(alias = "compression")]

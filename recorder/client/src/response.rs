@@ -237,7 +237,7 @@ fn influxdb_refusal(error: &str) -> Option<Refusal> {
 }
 
 /// The value of `Retry-After`: seconds, or a date.
-fn parse_retry_after(text: &str) -> Option<Duration> {
+pub fn parse_retry_after(text: &str) -> Option<Duration> {
     if let Ok(seconds) = text.trim().parse() {
         return Some(Duration::from_secs(seconds));
     }

@@ -15,7 +15,6 @@ use tidewire_log::files::{OsFiles, make_root, replace};
 use tidewire_log::{FolderLock, LockError};
 use ureq::config::RedirectAuthHeaders;
 use ureq::http::{Response, StatusCode};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::typestate::WithoutBody;
 use ureq::{Agent, Body, RequestBuilder};
 
@@ -151,15 +150,8 @@ impl Hub {
         )
     }
 
-    /// A client that uses the system's certificate authorities and the environment's proxy.
+    /// A client that uses the default authorities and the environment's proxy.
     pub fn new(endpoint: &str, token: Option<&str>) -> Self {
-        let system = rustls_native_certs::load_native_certs().certs;
-        let roots = if system.is_empty() {
-            RootCerts::WebPki
-        } else {
-            system.iter().map(|der| Certificate::from_der(der).to_owned()).into()
-        };
-
         let config = Agent::config_builder()
             .proxy(tidewire_proxy::for_url(endpoint.trim()))
             .http_status_as_error(false)
@@ -170,7 +162,7 @@ impl Hub {
             .timeout_resolve(Some(CONNECT_TIMEOUT))
             .timeout_connect(Some(CONNECT_TIMEOUT))
             .timeout_per_read(Some(READ_TIMEOUT))
-            .tls_config(TlsConfig::builder().root_certs(roots).build());
+            .tls_config(tidewire_tls::https());
         Self {
             endpoint: endpoint.trim().trim_end_matches('/').into(),
             token: token.map(|token| token.trim().into()),

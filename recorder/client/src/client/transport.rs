@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustls::{CertificateError, InvalidMessage};
 use ureq::http::header::{HeaderName, LOCATION, RETRY_AFTER};
 use ureq::http::{Response, Uri};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::tls::TlsConfig;
 use ureq::{Agent, Body};
 
 use crate::response::HttpReply;
@@ -37,7 +37,8 @@ pub(super) fn parse_host(server: &str) -> Result<String, ClientError> {
 
 pub(super) fn new_agent(server: &str, options: &ClientOptions) -> Result<Agent, ClientError> {
     let connect_timeout = CONNECT_TIMEOUT.min(options.timeout);
-    let mut config = Agent::config_builder()
+    let config = Agent::config_builder()
+        .tls_config(tls_config(server, options.ca_file.as_deref())?)
         .proxy(tidewire_proxy::for_url(server))
         .http_status_as_error(false)
         // A redirected POST would become a GET.
@@ -49,17 +50,14 @@ pub(super) fn new_agent(server: &str, options: &ClientOptions) -> Result<Agent, 
         .timeout_per_read(Some(options.timeout))
         .timeout_per_write(Some(options.timeout))
         .timeout_recv_response(Some(options.timeout));
-    if let Some(path) = &options.ca_file {
-        let roots = RootCerts::from(read_certificates(path)?);
-        config = config.tls_config(TlsConfig::builder().root_certs(roots).build());
-    }
     Ok(config.build().into())
 }
 
-fn read_certificates(path: &Path) -> Result<Vec<Certificate<'static>>, ClientError> {
-    let certificates = tidewire_tls::certificates(path)
+fn tls_config(server: &str, ca_file: Option<&Path>) -> Result<TlsConfig, ClientError> {
+    let Some(path) = ca_file else { return Ok(tidewire_tls::for_url(server)) };
+    let authorities = tidewire_tls::certificates(path)
         .map_err(|error| ClientError::File { path: error.file, what: error.what })?;
-    Ok(certificates.iter().map(|der| Certificate::from_der(der).to_owned()).collect())
+    Ok(tidewire_tls::https_trusting(&authorities))
 }
 
 /// Reads a short response into memory.

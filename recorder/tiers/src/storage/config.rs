@@ -5,7 +5,7 @@
 
 use hyper::HeaderMap;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::{ClientConfigKey, ClientOptions, RetryConfig};
+use object_store::{Certificate, ClientConfigKey, ClientOptions, RetryConfig};
 use url::{Host, Url};
 
 use super::request::STALL_TIMEOUT;
@@ -14,7 +14,13 @@ use crate::TierError;
 /// The library's `from_env` will not do: setting headers afterwards discards its proxy and other
 /// client options.
 fn from_environment(headers: HeaderMap) -> AmazonS3Builder {
-    let options = ClientOptions::new().with_default_headers(headers);
+    let mut options = ClientOptions::new().with_default_headers(headers);
+    // The library adds the system's authorities itself.
+    for der in tidewire_tls::PUBLIC_AUTHORITIES {
+        if let Ok(authority) = Certificate::from_der(der) {
+            options = options.with_root_certificate(authority);
+        }
+    }
     let mut builder = AmazonS3Builder::new().with_client_options(options);
     for (name, value) in std::env::vars_os() {
         if let Some(name) = name.to_str()

@@ -55,7 +55,7 @@ params::declare! {
         /// File with the token for the server
         #[arg(long, value_name = "FILE")]
         pub token_file: Option<PathBuf> => optional(InputFile),
-        /// CA certificates (PEM) for the server [default: the public authorities]
+        /// CA certificates (PEM) for the server [default: the system's and the public ones]
         #[arg(long, value_name = "FILE")]
         pub ca_file: Option<PathBuf> => optional(InputFile),
         /// Timestamp lines without one here, not on the server

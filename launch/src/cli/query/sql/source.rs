@@ -38,7 +38,7 @@ pub struct SourceArgs {
     /// File that holds the token for the server
     #[arg(long, value_name = "FILE", requires = "server")]
     pub token_file: Option<PathBuf>,
-    /// CA certificates (PEM) for the server [default: the public authorities]
+    /// CA certificates (PEM) for the server [default: the system's and the public ones]
     #[arg(long, value_name = "FILE", requires = "server")]
     pub ca_file: Option<PathBuf>,
     /// Memory limit of a query, such as 2GiB [default: half of the free memory]

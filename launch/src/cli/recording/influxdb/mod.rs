@@ -36,7 +36,7 @@ pub struct Args {
     /// Database that the points go to [default: the one that they name, or tidewire]
     #[arg(long, value_name = "NAME")]
     pub db: Option<String>,
-    /// CA certificates (PEM) for `influxdbs://`, which uses TLS [default: the public authorities]
+    /// CA certificates (PEM) for `influxdbs://`, which uses TLS [default: the system's and the public ones]
     #[arg(long, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
 }

@@ -28,7 +28,7 @@ pub struct Server {
     /// File with the token for it
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// CA certificates (PEM) for the server [default: the public authorities]
+    /// CA certificates (PEM) for the server [default: the system's and the public ones]
     #[arg(long, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
 }

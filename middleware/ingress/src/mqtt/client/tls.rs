@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rustls::pki_types::ServerName;
 use rustls::sign::SingleCertAndKey;
-use rustls::{CertificateError, ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::{CertificateError, ClientConfig, ClientConnection, StreamOwned};
 
 use crate::mqtt::MqttOptions;
 
@@ -14,7 +14,7 @@ use crate::mqtt::MqttOptions;
 pub(super) fn tls_config(options: &MqttOptions) -> io::Result<Arc<ClientConfig>> {
     let roots = match &options.ca_file {
         Some(file) => tidewire_tls::roots(file).map_err(io::Error::other)?,
-        None => system_roots(),
+        None => tidewire_tls::default_roots(),
     };
     let builder = tidewire_tls::client(rustls::DEFAULT_VERSIONS).map_err(io::Error::other)?;
     let builder = builder.with_root_certificates(roots);
@@ -25,12 +25,6 @@ pub(super) fn tls_config(options: &MqttOptions) -> io::Result<Arc<ClientConfig>>
     let key_file = options.key_file.as_ref().unwrap_or(cert_file);
     let identity = tidewire_tls::identity(cert_file, key_file).map_err(io::Error::other)?;
     Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))).into())
-}
-
-fn system_roots() -> RootCertStore {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    roots
 }
 
 /// Completes the handshake with `host` on a blocking socket.
