@@ -201,9 +201,55 @@ fn prune(target: &Path, options: &[&str]) -> CommandOutput {
 
 /// Adds a backup of a recording that shares no data file with the one before.
 fn back_up_anew(live: &Path, target: &Path) -> Value {
+    let identity = live.join("tidewire.json");
+    let known = std::fs::read(&identity);
     let _ = std::fs::remove_dir_all(live);
     make_recording(live);
+    if let Ok(known) = known {
+        std::fs::write(identity, known).unwrap();
+    }
     backup(live, target)["id"].take()
+}
+
+#[test]
+fn backups_belong_to_their_recording_wherever_that_is() {
+    let scratch = tempfile::tempdir().unwrap();
+    let [live, moved, restored, target] =
+        ["live", "moved", "restored", "backups"].map(|name| scratch.path().join(name));
+    make_recording(&live);
+    let of_first = backup(&live, &target)["id"].take();
+    std::fs::rename(&live, &moved).unwrap();
+    let after_move = backup(&moved, &target)["id"].take();
+    // Another robot has its recording at the same path.
+    make_recording(&live);
+    backup(&live, &target);
+
+    let restore = ["restore", "--repository", text(&target), "-d", text(&restored)];
+    let id = after_move.as_str().unwrap();
+    cli(&restore).fails_with(1, &["several recordings", id]);
+    let output = cli(&[&restore[..], &["--id", id]].concat()).succeeds();
+    assert!(output.to_string().contains(text(&moved)), "{output}");
+    backup(&restored, &target);
+
+    let pruned = prune(&target, &["--keep-last", "1"]).succeeds().json();
+    let removed = pruned["removed"].as_array().unwrap();
+    assert!(
+        removed.len() == 2 && removed.contains(&of_first) && removed.contains(&after_move),
+        "{pruned}"
+    );
+}
+
+#[test]
+fn a_restored_copy_does_not_push_out_the_backups_of_its_original() {
+    let scratch = tempfile::tempdir().unwrap();
+    let [live, copy, target] = ["live", "copy", "backups"].map(|name| scratch.path().join(name));
+    make_recording(&live);
+    backup(&live, &target);
+    cli(&["restore", "--repository", text(&target), "-d", text(&copy)]).succeeds();
+    let last_of_each = [&live, &copy].map(|dir| backup(dir, &target)["id"].take());
+
+    let pruned = prune(&target, &["--keep-last", "1"]).succeeds().json();
+    assert_eq!(pruned["kept"], serde_json::json!(last_of_each));
 }
 
 #[test]

@@ -89,7 +89,7 @@ impl Repository {
         let volumes = volumes.collect::<Result<_, _>>()?;
 
         let empty = Backup::empty(FORMAT, id, source.display().to_string());
-        let backup = Backup { damage, files, volumes, ..empty };
+        let backup = Backup { damage, files, volumes, ..empty }.with_owner(dir)?;
         self.commit(&backup)?;
         let warnings = Share::lacks(dir).into_iter().collect();
         Ok(BackupReport { backup, new_bytes: copier.upload.new_bytes, warnings })

@@ -55,6 +55,14 @@ pub enum BackupError {
         /// The backup that was asked for, unless that was the latest.
         id: Option<String>,
     },
+    /// It is unclear whose backup is meant.
+    #[error("{place} has backups of several recordings; choose one of their latest:\n  {}", latest.join("\n  "))]
+    SeveralRecordings {
+        /// The repository's address.
+        place: String,
+        /// The latest backup of each.
+        latest: Vec<String>,
+    },
     /// A restore would mix with other files.
     #[error("{}: the folder is not empty; restore into a new or empty one", .0.display())]
     NotEmpty(PathBuf),

@@ -34,6 +34,7 @@ mod groups;
 mod id;
 mod lock;
 mod manifest;
+mod owner;
 mod policy;
 mod prune;
 mod repository;

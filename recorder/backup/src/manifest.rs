@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tidewire_store::identity::RecordingIdentity;
 use tidewire_store::volumes::Item;
 
 use crate::BackupError;
@@ -31,6 +32,15 @@ pub struct Backup {
     pub(crate) clock: Option<i64>,
     /// The folder of the recording.
     pub source: String,
+    /// The machine that has made it. Earlier releases do not note it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host: Option<String>,
+    /// Whose backup it is. Earlier releases do not note it, so it is read from their files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) recording: Option<RecordingIdentity>,
+    /// The id of the backup from which its folder was made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restored_from: Option<String>,
     /// The damage that the recording had. Those files are backed up as they were.
     pub damage: Vec<String>,
     pub(crate) files: Vec<File>,
@@ -68,6 +78,9 @@ impl Backup {
             id,
             clock: Some(jiff::Timestamp::now().as_second()),
             source,
+            host: None,
+            recording: None,
+            restored_from: None,
             damage: Vec::new(),
             files: Vec::new(),
             volumes: Vec::new(),

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashSet};
 use jiff::Timestamp;
 
 use crate::lock::{LockHolder, RepositoryLock};
+use crate::owner::histories;
 use crate::policy::{PruneCandidate, PrunePolicy};
 use crate::repository::{CHUNKS, chunk_object, manifest_name};
 use crate::{Backup, BackupError, Progress, Repository, id};
@@ -21,6 +22,8 @@ pub struct PruneReport {
     /// The names of backups, the oldest first.
     pub kept: Vec<String>,
     pub removed: Vec<String>,
+    /// The [recording](Backup::owner) of each of them.
+    pub owners: BTreeMap<String, String>,
     /// The size of the chunks that no kept backup has.
     pub freed_bytes: u64,
 }
@@ -81,20 +84,14 @@ impl Repository {
         }
 
         // The policy applies to each recording separately, and takes its backups newest first.
-        let mut by_source: BTreeMap<String, Vec<(&String, PruneCandidate)>> = BTreeMap::new();
-        for id in ids.iter().rev() {
-            let backup = self.read(id)?;
-            let candidate = candidate(&backup);
-            by_source.entry(backup.source).or_default().push((id, candidate));
-        }
-
         let mut report = PruneReport::default();
-        for backups in by_source.into_values() {
-            let (ids, candidates): (Vec<&String>, Vec<PruneCandidate>) =
-                backups.into_iter().unzip();
-            for (id, stays) in ids.into_iter().zip(policy.keeps(&candidates)) {
+        for history in histories(ids.iter().rev().map(|id| self.read(id)))? {
+            let candidates: Vec<PruneCandidate> = history.0.iter().map(candidate).collect();
+            for (backup, stays) in history.0.iter().zip(policy.keeps(&candidates)) {
+                let stays = stays || history.ends_branch(backup);
                 let list = if stays { &mut report.kept } else { &mut report.removed };
-                list.push(id.clone());
+                list.push(backup.id.clone());
+                report.owners.insert(backup.id.clone(), backup.owner());
             }
         }
         report.kept.sort();

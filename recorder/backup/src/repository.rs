@@ -115,11 +115,15 @@ impl Repository {
     pub fn read(&self, id: &str) -> Result<Backup, BackupError> {
         let name = manifest_name(id);
         let damaged = |what| BackupError::Damaged { object: self.storage.of(&name), what };
-        let backup: Backup = json::decode(&self.storage.get(&name)?).map_err(damaged)?;
-        match backup.format {
-            FORMAT | FORMAT_WITH_GROUPS => Ok(backup),
-            newer => Err(damaged(format!("its version {newer} was written by a newer Tidewire"))),
+        let mut backup: Backup = json::decode(&self.storage.get(&name)?).map_err(damaged)?;
+        let version = backup.format;
+        if ![FORMAT, FORMAT_WITH_GROUPS].contains(&version) {
+            return Err(damaged(format!("its version {version} was written by a newer Tidewire")));
         }
+        if backup.recording.is_none() {
+            backup.recording = self.identity_in_files(&backup);
+        }
+        Ok(backup)
     }
 
     /// Runs a backup while no prune does.

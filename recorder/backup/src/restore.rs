@@ -10,6 +10,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
+use tidewire_store::backup_times::BackupTimes;
 use tidewire_store::files::{Files, OsFiles, make_root, replace};
 use tidewire_store::manifest::MANIFEST;
 use tidewire_store::replication::shards::Share;
@@ -71,6 +72,7 @@ impl Repository {
 
         let mut problems = Vec::new();
         for (folder, _) in self.recordings_of(backup, dir)? {
+            BackupTimes::note_restore(&folder, &backup.id).map_err(BackupError::io(&folder))?;
             let verified = tidewire_store::verify(&folder, |progress| {
                 report(Progress { done: progress.done, total: progress.total })
             })?;

@@ -23,6 +23,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+#[doc(hidden)]
+pub mod backup_times;
 mod base;
 pub mod catalog;
 #[doc(hidden)]
@@ -37,6 +39,8 @@ mod engine;
 pub mod files;
 #[doc(hidden)]
 pub mod fuzzing;
+#[doc(hidden)]
+pub mod identity;
 mod index;
 mod journal;
 mod load;

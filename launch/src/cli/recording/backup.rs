@@ -15,6 +15,7 @@ use tidewire_cluster::environment::{SECRET_ENV, secret};
 use tidewire_cluster::{BackupClient, ShardClient};
 use tidewire_edge::base::output::bytes;
 use tidewire_edge::base::{AlreadyReported, Progress, output, time};
+use tidewire_store::backup_times::BackupTimes;
 use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::RemoteVolumes;
 
@@ -52,6 +53,8 @@ pub(super) fn backup_json(backup: &Backup) -> Value {
     let mut object = json!({
         "id": backup.id,
         "source": backup.source,
+        "owner": backup.owner(),
+        "recording": backup.recording_id(),
         "bytes": backup.bytes(),
         "damage": backup.damage,
     });
@@ -97,6 +100,10 @@ pub fn run(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
     };
     progress.clear();
     let mut report = outcome.with_context(|| format!("cannot back up {}", dir.display()))?;
+    // Only the server's report of the backup's age depends on this, so the folder may be read-only.
+    if let Err(error) = BackupTimes::note_now(dir) {
+        tracing::info!(%error, "the time of this backup is not noted in the recording");
+    }
 
     // With several groups, any recorder may have sent the files, so the lag of this one says
     // nothing.

@@ -69,13 +69,15 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         return output::json(&json!({
             "kept": report.kept,
             "removed": report.removed,
+            "owners": report.owners,
             "freed_bytes": report.freed_bytes,
             "dry_run": args.dry_run,
         }));
     }
     let verb = if args.dry_run { "would remove" } else { "removed" };
     for id in &report.removed {
-        output::say(&format!("{verb} backup {}", output::plain(id)));
+        let line = format!("{verb} backup {id} of {}", report.owners[id]);
+        output::say(&output::plain(&line));
     }
     output::say(&format!(
         "{verb} {} of {}, and {}",

@@ -32,7 +32,7 @@ pub struct RestoreArgs {
     /// New or empty folder for the recording
     #[arg(short, long, value_name = "DIR", required_unless_present_any = ["list", "dry_run", "server"])]
     pub dir: Option<PathBuf>,
-    /// Which backup [default: the latest]
+    /// Which backup [default: the latest of the server's recording, or of the only one]
     #[arg(long)]
     pub id: Option<String>,
     /// Only this group, into DIR itself or the server [default: each group into DIR/NAME]
@@ -55,7 +55,7 @@ pub fn run(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
         return list(&repository, json);
     }
 
-    let whole = repository.find(args.id.as_deref())?;
+    let whole = choose_backup(&repository, args, json)?;
     let failed = || format!("cannot restore backup {}", whole.id);
     let backup = match &args.group {
         Some(name) => whole.group(name).with_context(failed)?,
@@ -87,6 +87,30 @@ pub fn run(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
     } else {
         Err(AlreadyReported.into())
     }
+}
+
+/// Finds the backup that the arguments mean, and says whose it is.
+fn choose_backup(
+    repository: &Repository,
+    args: &RestoreArgs,
+    json: bool,
+) -> anyhow::Result<Backup> {
+    let target = args.into.recording()?;
+    // A dry run harms nothing, so it takes the latest backup of any recording.
+    let backup = if args.id.is_some() || args.dry_run {
+        repository.find(args.id.as_deref())?
+    } else {
+        repository.find_latest(target.as_ref())?
+    };
+
+    let whose = format!("backup {} is of {}", backup.id, backup.owner());
+    let whose = output::plain(&whose);
+    if target.is_some_and(|target| !backup.is_of(&target)) {
+        output::note(&format!("{whose}, which is another recording than the server's"));
+    } else if !json {
+        output::note(&whose);
+    }
+    Ok(backup)
 }
 
 /// `dir` is `None` after a dry run.
@@ -122,8 +146,11 @@ fn list(repository: &Repository, json: bool) -> anyhow::Result<()> {
         match repository.read(&id) {
             Ok(backup) => {
                 objects.push(backup_json(&backup));
-                let source = output::plain(&backup.source).into_owned();
-                rows.push(vec![id, bytes(backup.bytes()), backup.damage.len().to_string(), source]);
+                let owner = output::plain(&backup.owner()).into_owned();
+                let recording =
+                    output::plain(backup.recording_id().unwrap_or_default()).into_owned();
+                let damaged = backup.damage.len().to_string();
+                rows.push(vec![id, bytes(backup.bytes()), damaged, owner, recording]);
             }
             Err(error) => {
                 are_all_readable = false;
@@ -137,7 +164,10 @@ fn list(repository: &Repository, json: bool) -> anyhow::Result<()> {
     } else if rows.is_empty() {
         output::say(&format!("{} has no backup", repository.address()));
     } else {
-        output::print(&output::table(&["ID", "SIZE", "DAMAGED FILES", "RECORDING"], rows));
+        output::print(&output::table(
+            &["ID", "SIZE", "DAMAGED FILES", "RECORDING", "ITS ID"],
+            rows,
+        ));
     }
     if are_all_readable { Ok(()) } else { Err(AlreadyReported.into()) }
 }

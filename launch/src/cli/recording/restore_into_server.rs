@@ -14,6 +14,7 @@ use tidewire_client::{Client, ClientError};
 use tidewire_edge::base::output::{bytes, plain};
 use tidewire_edge::base::{Progress, Remedy, output};
 use tidewire_store::description::Descriptions;
+use tidewire_store::identity::RecordingIdentity;
 use tidewire_store::replication::restore::{Exporter, Part, Selection};
 use tidewire_store::{DATABASE, Store, StoreError, StoreReader};
 use tidewire_tiers::TIERS;
@@ -46,7 +47,7 @@ pub struct ServerArgs {
     /// File with an admin's token for the server
     #[arg(long, value_name = "FILE", requires = "server")]
     token_file: Option<PathBuf>,
-    /// CA certificates (PEM) for the server [default: the public authorities]
+    /// CA certificates (PEM) for the server [default: the system's and the public ones]
     #[arg(long, value_name = "FILE", requires = "server")]
     ca_file: Option<PathBuf>,
 }
@@ -58,6 +59,14 @@ impl ServerArgs {
             token_file: self.token_file.clone(),
             ca_file: self.ca_file.clone(),
         })
+    }
+
+    /// The identity of the server's recording. It is `None` without a server, or if that does not
+    /// tell; one that cannot be reached is reported by [`run`].
+    pub fn recording(&self) -> anyhow::Result<Option<RecordingIdentity>> {
+        let Some(server) = self.server() else { return Ok(None) };
+        let mut health = health(&server.client()?);
+        Ok(health.get_mut("identity").and_then(|found| serde_json::from_value(found.take()).ok()))
     }
 }
 
@@ -105,11 +114,14 @@ pub fn run(
     Ok(())
 }
 
+/// The server's `/health`, or null.
+fn health(client: &Client) -> serde_json::Value {
+    serde_json::from_str(&client.get("/health").unwrap_or_default()).unwrap_or_default()
+}
+
 /// Restored rows do not replace a damaged file, so queries of its table go on failing.
 fn warn_of_damage(client: &Client) {
-    let Ok(text) = client.get("/health") else { return };
-    let health: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-    if health["damaged_files"].as_u64().is_some_and(|count| count > 0) {
+    if health(client)["damaged_files"].as_u64().is_some_and(|count| count > 0) {
         output::note("the server still has damaged files: stop it and run `tidewire repair`");
     }
 }

@@ -102,6 +102,7 @@ impl Repository {
             backup.groups.insert(group, share);
         }
 
+        let backup = backup.with_owner(dir)?;
         self.commit(&backup)?;
         Ok(BackupReport { backup, new_bytes: upload.new_bytes, warnings })
     }

@@ -22,6 +22,12 @@ const BUCKET_SECONDS: [f64; 10] = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 10.0
 /// so often that they would flood the log.
 const MIN_LOGGED_CHECK: Duration = Duration::from_secs(60);
 
+/// An SD card may pause for a second or two while it erases, but no healthy disk takes this long.
+const SLOW_SYNC: Duration = Duration::from_secs(3);
+
+/// A slow write is reported for this long after its end.
+const SLOW_SYNC_MEMORY: Duration = Duration::from_secs(15);
+
 /// A kind of background work. It is the label `work` of the metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -93,6 +99,16 @@ pub struct Activity {
     bytes: Family<Labels, Counter>,
     /// The error of each kind of work whose last attempt has failed.
     failures: Arc<Mutex<BTreeMap<Work, String>>>,
+    syncs: Arc<Mutex<SyncTimes>>,
+}
+
+/// What shows that the disk lags.
+#[derive(Debug, Default)]
+struct SyncTimes {
+    /// When each log has begun the write that it is waiting for.
+    running: BTreeMap<Work, Instant>,
+    /// The last slow write: when it has ended, and how long it took.
+    last_slow: Option<(Instant, Duration)>,
 }
 
 impl Default for Activity {
@@ -101,6 +117,7 @@ impl Default for Activity {
             seconds: Family::new_with_constructor(|| Histogram::new(BUCKET_SECONDS)),
             bytes: Family::default(),
             failures: Arc::default(),
+            syncs: Arc::default(),
         }
     }
 }
@@ -123,6 +140,33 @@ impl Activity {
         } else {
             tracing::info!("{line}");
         }
+    }
+
+    /// Runs the write of a log, and watches how long the disk takes for it.
+    pub fn watch_disk<T>(&self, log: Work, write: impl FnOnce() -> T) -> T {
+        let began = Instant::now();
+        self.syncs.lock().running.insert(log, began);
+        let written = write();
+
+        let took = began.elapsed();
+        let mut syncs = self.syncs.lock();
+        syncs.running.remove(&log);
+        if took >= SLOW_SYNC {
+            syncs.last_slow = Some((Instant::now(), took));
+        }
+        written
+    }
+
+    /// How long a write waits for the disk, if that is far too long now or was a moment ago.
+    pub fn disk_lag(&self) -> Option<Duration> {
+        let syncs = self.syncs.lock();
+        let mut waits: Vec<Duration> = syncs.running.values().map(Instant::elapsed).collect();
+        if let Some((ended, took)) = syncs.last_slow
+            && ended.elapsed() < SLOW_SYNC_MEMORY
+        {
+            waits.push(took);
+        }
+        waits.into_iter().max().filter(|wait| *wait >= SLOW_SYNC)
     }
 
     /// Remembers whether work that is retried by itself has failed this time.

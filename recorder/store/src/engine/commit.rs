@@ -326,7 +326,9 @@ impl Committer {
 
         let began = Instant::now();
         let bytes = self.journal.unsynced_bytes() + records.len();
-        self.journal.commit(records, group.batch.first_seq, self.durable_seq, group.must_sync)?;
+        self.shared.activity.watch_disk(activity::Work::JournalSync, || {
+            self.journal.commit(records, group.batch.first_seq, self.durable_seq, group.must_sync)
+        })?;
         if self.journal.is_synced() {
             self.shared.activity.count(activity::Work::JournalSync, began, bytes as u64);
         }

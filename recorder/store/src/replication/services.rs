@@ -109,6 +109,14 @@ pub trait Membership: Debug + Send + Sync {
     fn advertise(&self, announcement: Option<(String, OnPeerDown)>) {
         let _ = announcement;
     }
+
+    /// Whether the other recorders may be committing while this one cannot. `is_on_bus` tells
+    /// whether a name that one of them has advertised is still there.
+    #[doc(hidden)]
+    fn may_others_commit(&self, is_on_bus: &dyn Fn(&str) -> bool) -> bool {
+        let _ = is_on_bus;
+        true
+    }
 }
 
 /// Shows and changes which recorders hold each volume, a partition of old data.
