@@ -508,6 +508,40 @@ fn membership_changes_work_with_the_commands_of_the_manual() {
     alone.fails_with(1, &["belongs to a cluster", "--join"]);
 }
 
+#[test]
+fn the_first_recorder_rejoins_its_cluster_after_it_has_lost_its_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let address = free_address();
+    let start = |name: &str, options: &[&str]| Node::started(None, dir.path().join(name), options);
+    let mut first = start("n1", &["--http", "127.0.0.1:0", "--cluster", &address]);
+    let mut others = ["n2", "n3"].map(|name| start(name, &["--join", &address]));
+    let operator = Operator { url: format!("http://{}", others[0].http) };
+    until("there are three voters", || operator.voters().len() == 3);
+
+    first.kill();
+    fs::remove_dir_all(&first.dir).unwrap();
+    until("the others go on", || others[0].endpoint().write("k", "cpu value=1"));
+    first.start();
+
+    // On a busy machine the peers may call too late for it to join them by itself.
+    until("it has their row, or says that it must join them", || {
+        let (_, health) = first.web().call("GET /health", &[], "");
+        health.contains("looks for a recorder at this address")
+            || try_count(&first.endpoint(), "SELECT count(*) FROM cpu") == Some(1)
+    });
+
+    // Now they are down while it starts, so it founds a cluster before they call.
+    others.iter_mut().for_each(Node::kill);
+    first.kill();
+    fs::remove_dir_all(&first.dir).unwrap();
+    first.start();
+    until("it is a cluster of its own", || first.endpoint().write("k", "cpu value=2"));
+    others.iter_mut().for_each(Node::start);
+    until("they have called", || first.web().call("GET /health", &[], "").0 == 503);
+    let (status, body) = first.web().call("POST /write", &[], "cpu value=3");
+    assert!(status == 503 && body.contains("--join"), "{status} {body}");
+}
+
 fn check_restart_keeps_address(operator: &Operator, node: &mut Node<'_>) {
     let before = operator.voters();
 

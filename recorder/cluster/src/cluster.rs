@@ -47,7 +47,7 @@ pub struct Cluster {
 
 /// A handle on the cluster's membership. It keeps neither the cluster nor the store alive.
 #[derive(Clone, Debug)]
-pub struct View(Arc<Recorder>);
+pub struct View(pub(crate) Arc<Recorder>);
 
 impl View {
     /// The handles through which a server reaches the cluster.

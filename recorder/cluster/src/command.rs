@@ -21,6 +21,7 @@ use tidewire_store::replication::{Change, ExpiryOrder, IdempotencyKey, Span, Wri
 
 use crate::checksums::ChecksumOrder;
 use crate::chunks::Chunks;
+use crate::leader_state::LeaderStateChange;
 use crate::shards::key_scope::KeyScope;
 use crate::shards::tickets::Ticket;
 use crate::volumes::PlacementCommand;
@@ -127,6 +128,9 @@ pub struct CommandHeader {
     /// The release of this member applies corrections and their tickets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub able_member: Option<u64>,
+    /// A change of the state that the leader keeps for its successor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader_state: Option<LeaderStateChange>,
 }
 
 /// An Idempotency-Key that follows its rows to another group.
@@ -198,6 +202,7 @@ impl CommandHeader {
             || self.checksum.is_some()
             || self.finished_ticket.is_some()
             || self.able_member.is_some()
+            || self.leader_state.is_some()
     }
 }
 

@@ -58,6 +58,18 @@ pub enum ClusterError {
          a new folder, or start the cluster from this one", .0.display()
     )]
     HasRows(PathBuf),
+    /// The recording would found a cluster at the address of another cluster's member.
+    #[error(
+        "{}: {peer} of an existing cluster looks for a recorder at this address; to start a new \
+         cluster from this recording, stop the old one first; to rejoin it, use an empty folder",
+        dir.display()
+    )]
+    OldCluster {
+        /// The folder.
+        dir: PathBuf,
+        /// The recorder that has called.
+        peer: String,
+    },
     /// The name of a group is invalid.
     #[error("`{0}` is not a name for a group: write 1 to 32 of a-z, 0-9, - and _")]
     GroupName(String),

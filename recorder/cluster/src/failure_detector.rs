@@ -32,6 +32,51 @@ const MAX_DEAD_PEERS: usize = 64;
 /// How many other groups a recorder monitors: those that follow its own in the shard map.
 const MONITORED_GROUPS: usize = 2;
 
+/// How a peer has answered the last heartbeat.
+#[derive(Clone, Debug, Default)]
+pub struct PeerSighting {
+    responds: bool,
+    is_port_closed: bool,
+    /// The bus id that it had when it last responded. It is empty if it had none.
+    bus_id: String,
+}
+
+impl PeerSighting {
+    /// A silent peer may be on the other side of a partition, unless it has left the bus too.
+    fn may_be_running(&self, is_on_bus: &dyn Fn(&str) -> bool) -> bool {
+        let has_left_bus = !self.bus_id.is_empty() && !is_on_bus(&self.bus_id);
+        self.responds || !(self.is_port_closed || has_left_bus)
+    }
+}
+
+impl Recorder {
+    /// Whether the other members of the group may have a quorum without this recorder.
+    pub fn may_others_commit(&self, is_on_bus: &dyn Fn(&str) -> bool) -> bool {
+        let voters = self.voter_addresses();
+        // A recorder that has yet to join knows nothing of the others.
+        if voters.is_empty() {
+            return true;
+        }
+
+        let sightings = self.sightings.lock();
+        let others = voters.iter().filter(|address| **address != self.handshaker.address);
+        let running = others.filter(|address| {
+            sightings.get(*address).is_none_or(|sighting| sighting.may_be_running(is_on_bus))
+        });
+        2 * running.count() > voters.len()
+    }
+
+    fn note_sighting(&self, address: &str, bus_id: Option<&String>, is_port_closed: bool) {
+        let mut sightings = self.sightings.lock();
+        let sighting = sightings.entry(address.to_owned()).or_default();
+        sighting.responds = bus_id.is_some();
+        sighting.is_port_closed = is_port_closed;
+        if let Some(bus_id) = bus_id {
+            sighting.bus_id.clone_from(bus_id);
+        }
+    }
+}
+
 struct MonitoredPeer {
     address: String,
     is_in_own_group: bool,
@@ -102,6 +147,8 @@ async fn watch(weak: Weak<Recorder>, address: &str) {
             }
             _ => None,
         };
+
+        recorder.note_sighting(address, bus_id.as_ref(), is_port_closed);
 
         let is_missing = !last_id.is_empty() && bus_id.as_ref() != Some(&last_id);
         if is_missing {

@@ -31,6 +31,10 @@ pub struct Identity {
     /// It joined a cluster that had a shard map, so it is not ready before its log has one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sharded: bool,
+    /// An [old peer](crate::old_peers) through which it has begun to join. It must not found a
+    /// cluster after a restart either.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_peer: Option<String>,
 }
 
 impl Identity {

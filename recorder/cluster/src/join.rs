@@ -144,7 +144,8 @@ impl Joiner {
         }
     }
 
-    async fn finish(&self, standing: &MembershipStanding) {
+    async fn finish(&mut self, standing: &MembershipStanding) {
+        self.identity.old_peer = None;
         let recorder = &self.recorder;
         *recorder.join_problem.lock() = None;
         if standing.is_alone() {

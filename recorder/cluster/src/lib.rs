@@ -53,8 +53,10 @@ mod gossip;
 mod heal;
 mod identity;
 mod join;
+mod leader_state;
 mod maintenance;
 mod members;
+mod old_peers;
 mod options;
 mod proposer;
 mod raft;
@@ -75,6 +77,8 @@ pub use cluster::{Cluster, Status, View, is_group_name};
 pub use environment::SHARDS;
 pub use error::ClusterError;
 pub use gossip::Gossip;
+#[doc(hidden)]
+pub use leader_state::{LeaderState, Leadership};
 pub use options::{ClusterOptions, Extensions, WantedSharding};
 pub use raft::repair::verify;
 #[doc(hidden)]

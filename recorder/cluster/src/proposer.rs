@@ -130,6 +130,7 @@ impl Recorder {
 
     async fn commit_in_own_group(&self, command: &InFlight) -> Result<Applied, StoreError> {
         if !self.is_outside()
+            && self.old_peer_of_founder().is_none()
             && let Some(applied) = self.commit_with_retries(&command.bytes).await
         {
             return Ok(applied);

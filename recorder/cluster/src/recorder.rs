@@ -27,7 +27,9 @@ use tokio::time::timeout;
 use crate::batcher::Batcher;
 use crate::checksums::{ChecksumReplica, ComparisonRequests};
 use crate::correction::CorrectionState;
+use crate::failure_detector::PeerSighting;
 use crate::file_shipping::FileShipping;
+use crate::leader_state::LeaderState;
 use crate::raft::files::{self, CLUSTER_DIR};
 use crate::raft::repair::Repair;
 use crate::raft::share::{OwnShare, Route};
@@ -93,6 +95,7 @@ pub struct Recorder {
     /// Which recorders store old data.
     pub volumes: Arc<SharedPlacement>,
     pub corrections: Arc<Mutex<CorrectionState>>,
+    pub leader_state: Arc<Mutex<LeaderState>>,
     /// What this recorder has read of the volumes on its peers.
     pub remote_cache: RemoteCache,
     pub shipping: FileShipping,
@@ -108,6 +111,8 @@ pub struct Recorder {
     pub bus_presence: Mutex<Option<BusPresence>>,
     /// The bus ids of the peers that this recorder has lately declared dead.
     pub dead_peers: Mutex<VecDeque<String>>,
+    /// What the failure detector has last seen of each peer, by its address.
+    pub sightings: Mutex<HashMap<String, PeerSighting>>,
     /// A peer has declared this recorder dead.
     pub is_declared_dead: AtomicBool,
     /// A snapshot is staged: this recorder has to restart.
@@ -156,6 +161,7 @@ impl Recorder {
             writers,
             volumes,
             corrections,
+            leader_state,
             seq_index,
             share,
             unapplied,
@@ -173,6 +179,7 @@ impl Recorder {
             writers,
             volumes,
             corrections,
+            leader_state,
             remote_cache: RemoteCache::default(),
             shipping: FileShipping::new(seq_index),
             store: Arc::downgrade(store),
@@ -181,6 +188,7 @@ impl Recorder {
             upgrade_handlers: Mutex::default(),
             bus_presence: Mutex::default(),
             dead_peers: Mutex::default(),
+            sightings: Mutex::default(),
             is_declared_dead: AtomicBool::default(),
             is_replaced: AtomicBool::default(),
             join_problem: Mutex::default(),
@@ -341,6 +349,9 @@ impl Recorder {
         if !members.voter_ids().any(|voter| voter == self.node_id) {
             return Some(self.with_join_problem("this recorder is joining its cluster"));
         }
+        if let Some(peer) = self.old_peer_of_founder() {
+            return Some(crate::old_peers::refusal(&peer));
+        }
         if let Err(error) = self.route() {
             return Some(self.with_join_problem(error));
         }
@@ -373,6 +384,11 @@ impl Recorder {
             return self.raft.metrics().borrow().last_log_index;
         }
         self.peer(&leader.address).status().await.map(|status| status.last)
+    }
+
+    /// A recorder of another cluster that has called this one while that is alone in its own.
+    pub fn old_peer_of_founder(&self) -> Option<String> {
+        self.handshaker.old_peer().filter(|_| self.membership().nodes().count() == 1)
     }
 
     /// Blocks on a future, from outside the runtime; `None` if the cluster stops meanwhile.

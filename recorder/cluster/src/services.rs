@@ -224,6 +224,10 @@ impl Membership for RunningServices {
         removed.unwrap_or_else(|| Err(MembershipError::Alone("this recorder is stopping".into())))
     }
 
+    fn may_others_commit(&self, is_on_bus: &dyn Fn(&str) -> bool) -> bool {
+        self.0.may_others_commit(is_on_bus)
+    }
+
     fn advertise(&self, presence: Option<(String, OnPeerDown)>) {
         let file = self.0.dir.join(BUS_ID_FILE);
         let written = match &presence {

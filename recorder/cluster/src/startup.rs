@@ -3,7 +3,8 @@
 //! A recorder starts in one of three ways:
 //!
 //! - It *restarts* if its folder has a Raft log.
-//! - It *founds* a cluster if it has no log, and no addresses to join.
+//! - It *founds* a cluster if it has no log and no addresses to join, and no [old peer](old_peers)
+//!   calls it.
 //! - It *joins* otherwise. That needs its peers, so a [`Joiner`] does it in the background.
 //!
 //! In a sharded cluster the folder also has a *share*: the id of its group, and the shard map.
@@ -40,19 +41,18 @@ use crate::shards::{self, GroupLink, ShardState};
 use crate::tasks::Tasks;
 use crate::{
     ClusterError, ClusterOptions, Extensions, checksums, correction, expiry, failure_detector,
-    file_shipping, gossip, heal, maintenance, volumes, watch,
+    file_shipping, gossip, heal, maintenance, old_peers, volumes, watch,
 };
 
 /// Starts Raft, the RPC server and all background tasks on the current runtime. Returns the
 /// recorder and the address that it listens on.
 pub async fn start(
     store: &Arc<Store>,
-    options: ClusterOptions,
-    extensions: Extensions,
+    mut options: ClusterOptions,
+    mut extensions: Extensions,
 ) -> Result<(Arc<Recorder>, SocketAddr), ClusterError> {
     let folder = RecorderFolder::read(store)?;
-    let has_seeds = !options.join.is_empty();
-    let is_first_join = folder.identity.is_none() && has_seeds;
+    let is_first_join = folder.identity.is_none() && !options.join.is_empty();
     if is_first_join && folder.has_rows && folder.share.is_none() {
         return Err(ClusterError::HasRows(store.dir().to_owned()));
     }
@@ -67,7 +67,17 @@ pub async fn start(
         return Err(ClusterError::Itself(advertised));
     }
 
-    let mut identity = folder.establish_identity(address, has_seeds)?;
+    let old_peer = folder.find_old_peer(&listener, &advertised, &options, &extensions).await?;
+    if let Some(peer) = &old_peer {
+        tracing::warn!(
+            "{peer} looks for a recorder at this address, so this one joins its cluster"
+        );
+        options.join.push(peer.clone());
+        // The caller may be of another group than the one that this command has founded.
+        extensions.group.get_or_insert_with(|| FIRST_GROUP.to_owned());
+    }
+    let has_seeds = !options.join.is_empty();
+    let mut identity = folder.establish_identity(address, has_seeds, old_peer)?;
     let handshaker = new_handshaker(&identity, advertised, &options, extensions.encrypt);
     if let Some(previous) = previous_address
         && previous != address
@@ -96,6 +106,7 @@ pub async fn start(
         RpcHandler::new(recorder.clone(), store.clone(), log.clone(), extensions.gossip.clone());
     tasks.spawn(listen(listener, handshaker, Arc::new(handler), tasks.clone()));
     if !has_log && !has_seeds {
+        recorder.handshaker.expect_old_peers();
         folder.found_cluster(&recorder, &mut identity).await?;
     }
 
@@ -139,16 +150,44 @@ impl<'a> RecorderFolder<'a> {
         Ok(Self { store, cluster_dir, identity, has_rows, share })
     }
 
+    /// Returns the old peer through which a recorder without addresses to join has to join.
+    async fn find_old_peer(
+        &self,
+        listener: &TcpListener,
+        advertised: &str,
+        options: &ClusterOptions,
+        extensions: &Extensions,
+    ) -> Result<Option<String>, ClusterError> {
+        // No peer knows a port that was just chosen.
+        if !options.join.is_empty() || options.address.port() == 0 {
+            return Ok(None);
+        }
+        if let Some(identity) = &self.identity {
+            return Ok(identity.old_peer.clone());
+        }
+
+        let nobody = Identity::default();
+        let handshaker =
+            new_handshaker(&nobody, advertised.to_owned(), options, extensions.encrypt);
+        match old_peers::listen(listener, handshaker).await {
+            Some(peer) if self.has_rows => {
+                Err(ClusterError::OldCluster { dir: self.store.dir().to_owned(), peer })
+            }
+            peer => Ok(peer),
+        }
+    }
+
     /// Returns the identity for this run. A folder that has none gets a new one.
     fn establish_identity(
         &self,
         address: SocketAddr,
         has_seeds: bool,
+        old_peer: Option<String>,
     ) -> Result<Identity, ClusterError> {
         fs::create_dir_all(&self.cluster_dir).map_err(ClusterError::io(&self.cluster_dir))?;
         let mut identity = match self.identity.clone() {
             Some(saved) => Identity { address: Some(address), ..saved },
-            None => self.create_identity(address, has_seeds)?,
+            None => self.create_identity(address, has_seeds, old_peer)?,
         };
 
         if let Some(share) = &self.share {
@@ -164,12 +203,14 @@ impl<'a> RecorderFolder<'a> {
         &self,
         address: SocketAddr,
         has_seeds: bool,
+        old_peer: Option<String>,
     ) -> Result<Identity, ClusterError> {
         let identity = Identity {
             node: random_id(),
             // A joining recorder learns the cluster's name from its first handshake.
             cluster: if has_seeds { None } else { Some(new_cluster_name()) },
             address: Some(address),
+            old_peer,
             ..Identity::default()
         };
         if self.has_rows {

@@ -96,9 +96,9 @@ pub(crate) struct ClusterFeed {
     roles_assigned_at: Option<Instant>,
     /// Books `pending_bytes` against the memory budget of the process.
     memory: Charge,
-    /// Whether the cluster or the local store refused writes at the last check.
-    cannot_commit: bool,
-    /// When `cannot_commit` was last found true.
+    /// Whether this recorder could not commit at the last check, while the others perhaps could.
+    is_cut_off: bool,
+    /// When the cluster or the local store was last found to refuse writes.
     last_failure: Instant,
     /// Nothing is proposed before this time.
     retry_at: Instant,
@@ -143,7 +143,7 @@ impl ClusterFeed {
             released_at: now,
             roles_assigned_at: None,
             memory: Charge::default(),
-            cannot_commit: false,
+            is_cut_off: false,
             last_failure: now,
             retry_at: now,
             is_stopping: false,
@@ -194,13 +194,13 @@ impl ClusterFeed {
     }
 
     /// Whether further samples should stay with their readers, which then slow down the writers.
-    /// That is only for a cluster that is slow: a recorder that is cut off must not hold up what
-    /// the others record.
+    /// That is for a cluster that is slow or has no quorum: a recorder that is cut off must not
+    /// hold up what the others record.
     pub fn is_behind(&self) -> bool {
         let is_filling_up = self.pending_bytes > PENDING_MEMORY.bytes() / 2
             || self.pending_samples > MAX_PENDING_SAMPLES / 2
             || !self.memory.has_room();
-        is_filling_up && !self.is_stopping && !self.cannot_commit
+        is_filling_up && !self.is_stopping && !self.is_cut_off
     }
 
     /// From now on proposes everything, without waiting for primaries.
@@ -219,7 +219,7 @@ impl ClusterFeed {
     }
 
     /// Counts what has been committed, and proposes what is due. It does not wait for a commit.
-    pub fn poll(&mut self, topics: &mut [TopicRecorder]) -> PollOutcome {
+    pub fn poll(&mut self, topics: &mut [TopicRecorder], participant: &Participant) -> PollOutcome {
         let now = Instant::now();
         let mut outcome = PollOutcome::default();
 
@@ -228,7 +228,7 @@ impl ClusterFeed {
             .is_none_or(|assigned| now.duration_since(assigned) >= MEMBERSHIP_INTERVAL);
         if are_roles_stale || self.roles.len() < topics.len() {
             self.roles_assigned_at = Some(now);
-            self.check_health(now);
+            self.check_health(participant, now);
             self.assign_roles(topics);
         }
 
@@ -250,11 +250,15 @@ impl ClusterFeed {
         outcome
     }
 
-    fn check_health(&mut self, now: Instant) {
-        self.cannot_commit = self.log.error().is_some() || self.store.refusal().is_some();
-        if self.cannot_commit {
-            self.last_failure = now;
+    fn check_health(&mut self, participant: &Participant, now: Instant) {
+        self.is_cut_off = false;
+        if self.log.error().is_none() && self.store.refusal().is_none() {
+            return;
         }
+        self.last_failure = now;
+        let present = participant.participants();
+        let is_on_bus = |bus_id: &str| present.iter().any(|other| hex(&other.prefix) == bus_id);
+        self.is_cut_off = self.membership.may_others_commit(&is_on_bus);
     }
 
     /// Updates this recorder's role for each topic. The ranks change with the live recorders.

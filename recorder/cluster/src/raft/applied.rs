@@ -15,6 +15,7 @@ use super::LogId;
 use super::writers::SeenWriters;
 use crate::command::CommandHeader;
 use crate::correction::CorrectionState;
+use crate::leader_state::LeaderState;
 use crate::volumes::Placement;
 use crate::volumes::history::RewriteHistory;
 
@@ -43,6 +44,8 @@ pub struct AppliedState {
     pub rewrites: Option<RewriteHistory>,
     #[serde(default)]
     pub corrections: CorrectionState,
+    #[serde(default)]
+    pub leader_state: LeaderState,
     /// The recording may contain parts of the entries up to this one.
     #[serde(default)]
     pub ahead: u64,

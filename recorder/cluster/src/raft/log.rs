@@ -549,8 +549,11 @@ impl RaftLogStorage<Types> for RaftLog {
         let entries: Vec<Entry> = entries.into_iter().collect();
         // openraft waits for this write before it does anything else.
         let began = Instant::now();
-        callback.log_io_completed(block_in_place(|| self.write(entries)));
-        self.0.lock().activity.count(Work::RaftSync, began, 0);
+        let activity = self.0.lock().activity.clone();
+        let written =
+            block_in_place(|| activity.watch_disk(Work::RaftSync, || self.write(entries)));
+        callback.log_io_completed(written);
+        activity.count(Work::RaftSync, began, 0);
         Ok(())
     }
 

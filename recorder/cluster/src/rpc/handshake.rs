@@ -11,6 +11,7 @@
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use hmac::{Hmac, Mac};
 use parking_lot::Mutex;
@@ -36,7 +37,13 @@ const MAX_HELLO_BYTES: usize = 4096;
 
 /// These bound what unauthenticated peers can put into the memory and the log.
 const MAX_FOREIGN_PEERS: usize = 10;
-const MAX_LOGGED_NAME_CHARS: usize = 100;
+const MAX_ADDRESS_CHARS: usize = 260;
+
+/// An old peer that has not called for this long has been stopped, or has removed this address.
+const OLD_PEER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The name of a process that is no recorder.
+const CLIENT_NAME: &str = "client";
 
 /// This recorder's identity and credentials.
 #[derive(Debug, Default)]
@@ -59,6 +66,10 @@ pub struct Handshaker {
     pub address_changes: Mutex<HashMap<u64, AddressChange>>,
     /// The names of the first callers from other clusters, so that each is logged only once.
     pub foreign_peers: Mutex<HashSet<String>>,
+    /// Whether this recorder founds a cluster in this run, and so may have [old peers](crate::old_peers).
+    pub is_founder: AtomicBool,
+    /// The last of those that has called, and when.
+    pub last_old_peer: Mutex<Option<(String, Instant)>>,
 }
 
 #[derive(Debug)]
@@ -158,7 +169,7 @@ impl Handshaker {
     /// Returns the credentials for a process that reads a recorder's folder, and is not a member.
     pub fn client(identity: &Identity, secret: &str) -> Self {
         Self {
-            address: "client".into(),
+            address: CLIENT_NAME.into(),
             cluster: Mutex::new(identity.cluster.clone()),
             secret: secret.to_owned(),
             tls: super::Tls::new(secret, false),
@@ -288,16 +299,44 @@ impl Handshaker {
         hello.proof = self.proof(HandshakeSide::Called, &nonces);
 
         let compatible = self.check_compatible(&peer);
-        hello.error = compatible.as_ref().err().map(ToString::to_string);
         self.note_caller(&peer.name, compatible == Err(HandshakeError::OtherCluster));
+        let may_be_old_peer = self.may_be_old_peer(&peer);
+        if may_be_old_peer {
+            // It counts only with its proof, which it would not send to a stranger.
+            hello.cluster = None;
+            hello.group = None;
+        } else {
+            hello.error = compatible.as_ref().err().map(ToString::to_string);
+        }
         send(stream, &hello).await?;
-        compatible?;
+        if hello.error.is_some() {
+            return Ok(compatible?);
+        }
 
         let proof = receive(stream).await?.proof;
         let proven = self.check_proof(&proof, HandshakeSide::Caller, &nonces);
-        let error = proven.as_ref().err().map(ToString::to_string);
+        if may_be_old_peer && proven.is_ok() {
+            *self.last_old_peer.lock() = Some((plain_address(&peer.name), Instant::now()));
+        }
+        let accepted = proven.and(compatible);
+        let error = accepted.as_ref().err().map(ToString::to_string);
         send(stream, &Hello { error, ..self.hello() }).await?;
-        Ok(proven?)
+        Ok(accepted?)
+    }
+
+    pub fn expect_old_peers(&self) {
+        self.is_founder.store(true, Ordering::Release);
+    }
+
+    fn may_be_old_peer(&self, peer: &Hello) -> bool {
+        let is_of_other_cluster = peer.cluster.is_some() && peer.cluster != *self.cluster.lock();
+        self.is_founder.load(Ordering::Acquire) && is_of_other_cluster && peer.name != CLIENT_NAME
+    }
+
+    /// The address of a recorder of another cluster that keeps calling this founder.
+    pub fn old_peer(&self) -> Option<String> {
+        let (address, called_at) = self.last_old_peer.lock().clone()?;
+        (called_at.elapsed() < OLD_PEER_TIMEOUT).then_some(address)
     }
 
     /// Warns about a caller from another cluster, once for each name.
@@ -305,20 +344,21 @@ impl Handshaker {
         if !is_of_other_cluster {
             return;
         }
-        // The peer is not authenticated yet, so only the characters of an address are kept.
-        let is_plain = |c: &char| c.is_ascii_alphanumeric() || "-._:[]".contains(*c);
-        let name: String = name.chars().filter(is_plain).take(MAX_LOGGED_NAME_CHARS).collect();
+        let name = plain_address(name);
         let is_new = {
             let mut foreign_peers = self.foreign_peers.lock();
             foreign_peers.len() < MAX_FOREIGN_PEERS && foreign_peers.insert(name.clone())
         };
         if is_new {
-            tracing::warn!(
-                "{name} of another cluster looks for a recorder at this address: if this one has \
-                 lost its disk, stop it, remove its folder, and start it with --join {name}"
-            );
+            tracing::warn!("{}", crate::old_peers::refusal(&name));
         }
     }
+}
+
+/// A caller may not be authenticated, so only the characters of an address are kept of its name.
+fn plain_address(name: &str) -> String {
+    let is_plain = |c: &char| c.is_ascii_alphanumeric() || "-._:[]".contains(*c);
+    name.chars().filter(is_plain).take(MAX_ADDRESS_CHARS).collect()
 }
 
 fn decode_hex(text: &str) -> Option<Vec<u8>> {

@@ -38,7 +38,7 @@ pub use groups::{Databases, GroupRequest, GroupResponse, Newcomer, SampleIds};
 pub use handshake::{AddressChange, HandshakeError, Handshaker};
 pub use peer::{PROBE_TIMEOUT, Peer, upgrade};
 pub use server::{Handler, listen};
-pub use stream::Tls;
+pub use stream::{Stream, Tls};
 
 /// A failure that begins with this text means that the peer's release does not know the request.
 /// Peers of other releases send and match it too.

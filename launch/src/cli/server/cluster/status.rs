@@ -165,10 +165,11 @@ fn advise_sharded(sharded: &Groups, server_group: Option<&String>, server: &Serv
     is_healthy
 }
 
-/// Whether all recorders of a group vote, are reachable, and have no damaged file.
+/// Whether all recorders of a group vote, are reachable, and have free space and no damaged file.
 fn are_healthy(group: &[Recorder]) -> bool {
     let (reachable, _) = voters(group);
-    reachable == group.len() && !group.iter().any(|recorder| recorder.damaged_files > 0)
+    let is_impaired = |recorder: &Recorder| recorder.member.full || recorder.damaged_files > 0;
+    reachable == group.len() && !group.iter().any(is_impaired)
 }
 
 /// Prints what to do about the recorders of one group.

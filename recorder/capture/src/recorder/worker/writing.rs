@@ -94,7 +94,7 @@ impl RecorderWorker {
             cluster_feed.begin_shutdown();
         }
 
-        let outcome = cluster_feed.poll(&mut self.topics);
+        let outcome = cluster_feed.poll(&mut self.topics, &self.participant);
         if let Some(result) = outcome.proposal_result {
             self.publish_proposal_result(result);
         }

@@ -183,6 +183,9 @@ impl StateMachine {
         if let Some(node) = header.able_member {
             self.corrections.lock().able_members.insert(node);
         }
+        if let Some(change) = header.leader_state {
+            self.leader_state.lock().apply(change, entry);
+        }
         if let Some(id) = header.finished_ticket {
             self.corrections.lock().tickets.finish(id);
         }

@@ -38,6 +38,7 @@ use crate::checksums::ChecksumReplica;
 use crate::command::{Applied, DecodeError};
 use crate::correction::CorrectionState;
 use crate::file_shipping::SeqIndex;
+use crate::leader_state::LeaderState;
 use crate::snapshot::SetAside;
 use crate::volumes::SharedPlacement;
 use crate::volumes::history::RewriteHistory;
@@ -60,6 +61,7 @@ pub struct StateMachineHandles {
     pub writers: Arc<RwLock<SeenWriters>>,
     pub volumes: Arc<SharedPlacement>,
     pub corrections: Arc<Mutex<CorrectionState>>,
+    pub leader_state: Arc<Mutex<LeaderState>>,
     pub seq_index: Arc<Mutex<SeqIndex>>,
     pub share: Arc<OwnShare>,
     pub unapplied: Arc<Unapplied>,
@@ -75,9 +77,10 @@ pub struct StateMachine {
     /// Other tasks read this, so it is kept outside `state`, and copied into that for each
     /// snapshot.
     writers: Arc<RwLock<SeenWriters>>,
-    /// These two are kept outside `state` in the same way.
+    /// These three are kept outside `state` in the same way.
     volumes: Arc<SharedPlacement>,
     corrections: Arc<Mutex<CorrectionState>>,
+    leader_state: Arc<Mutex<LeaderState>>,
     seq_index: Arc<Mutex<SeqIndex>>,
     share: Arc<OwnShare>,
     unapplied: Arc<Unapplied>,
@@ -114,6 +117,7 @@ impl StateMachine {
         let mut state = saved.clone().unwrap_or_default();
         let writers = Arc::new(RwLock::new(std::mem::take(&mut state.writers)));
         let corrections = Arc::new(Mutex::new(std::mem::take(&mut state.corrections)));
+        let leader_state = Arc::new(Mutex::new(std::mem::take(&mut state.leader_state)));
 
         // The recording may be ahead of the snapshot.
         state.ahead = state.ahead.max(last_index);
@@ -137,6 +141,7 @@ impl StateMachine {
             writers,
             volumes,
             corrections,
+            leader_state,
             seq_index: Arc::default(),
             share,
             unapplied: Arc::default(),
@@ -154,6 +159,7 @@ impl StateMachine {
             writers: self.writers.clone(),
             volumes: self.volumes.clone(),
             corrections: self.corrections.clone(),
+            leader_state: self.leader_state.clone(),
             seq_index: self.seq_index.clone(),
             share: self.share.clone(),
             unapplied: self.unapplied.clone(),
@@ -272,6 +278,7 @@ impl RaftStateMachine<Types> for StateMachine {
         state.placement = self.volumes.placement.read().clone();
         state.rewrites = Some(self.volumes.history.lock().clone());
         state.corrections = self.corrections.lock().clone();
+        state.leader_state = self.leader_state.lock().clone();
         Checkpointer { state, ..self.checkpointer.clone() }
     }
 
