@@ -1,8 +1,12 @@
 //! DataFusion's walks of plans and expressions, each compiled once for all closures.
+//!
+//! Planning never yields, so the walks that rewrite a whole plan are where it notices a cancellation.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr, LogicalPlan};
+
+use crate::sql::limits::Cancellation;
 
 type DynRewrite<'a, N> = &'a mut dyn FnMut(N) -> Result<Transformed<N>>;
 
@@ -55,7 +59,10 @@ pub fn transform_up_with_subqueries(
     plan: LogicalPlan,
     mut rewrite: impl FnMut(LogicalPlan) -> Result<Transformed<LogicalPlan>>,
 ) -> Result<Transformed<LogicalPlan>> {
-    plan.transform_up_with_subqueries::<DynRewrite<'_, LogicalPlan>>(&mut rewrite)
+    plan.transform_up_with_subqueries::<DynRewrite<'_, LogicalPlan>>(&mut |node| {
+        Cancellation::check()?;
+        rewrite(node)
+    })
 }
 
 /// Rewrites each node of a plan and of its subqueries, before its children.
@@ -63,7 +70,10 @@ pub fn transform_down_with_subqueries(
     plan: LogicalPlan,
     mut rewrite: impl FnMut(LogicalPlan) -> Result<Transformed<LogicalPlan>>,
 ) -> Result<Transformed<LogicalPlan>> {
-    plan.transform_down_with_subqueries::<DynRewrite<'_, LogicalPlan>>(&mut rewrite)
+    plan.transform_down_with_subqueries::<DynRewrite<'_, LogicalPlan>>(&mut |node| {
+        Cancellation::check()?;
+        rewrite(node)
+    })
 }
 
 /// Inspects each node of a plan and of its subqueries, before its children.

@@ -39,6 +39,11 @@ pub(super) fn guard(rule: impl OptimizerRule + Send + Sync + 'static, guard: Gua
     Arc::new(GuardedRule { rule: Arc::new(rule), guard })
 }
 
+/// A rule that needs no guard, but stops like the others when its statement is cancelled.
+pub(super) fn cancellable(rule: SharedRule) -> SharedRule {
+    Arc::new(GuardedRule { rule, guard: |_| Ok(GuardDecision::Apply) })
+}
+
 #[derive(Debug)]
 struct GuardedRule {
     rule: SharedRule,

@@ -18,7 +18,7 @@ use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion::optimizer::single_distinct_to_groupby::SingleDistinctToGroupBy;
 
-use super::guarded_rule::{GuardDecision, SharedRule, guard};
+use super::guarded_rule::{GuardDecision, SharedRule, cancellable, guard};
 use super::inspect::has_node;
 use super::{
     constant_groups, constant_join_keys, equal_calls, false_keys, null_safe_joins, pruned_columns,
@@ -42,9 +42,10 @@ pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
     let mut rules = Optimizer::new().rules;
     for rule in &mut rules {
         // A logical rule cannot be downcast, so it is recognized by its name.
-        if let Some(ours) = guarded.iter().find(|ours| ours.name() == rule.name()) {
-            *rule = Arc::clone(ours);
-        }
+        *rule = match guarded.iter().find(|ours| ours.name() == rule.name()) {
+            Some(ours) => Arc::clone(ours),
+            None => cancellable(Arc::clone(rule)),
+        };
     }
     rules
 }

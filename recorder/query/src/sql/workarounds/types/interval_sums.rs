@@ -23,6 +23,7 @@ use super::aggregate_calls::unary_aggregate_mut;
 use super::coalesced_text;
 use super::interval_order::is_interval;
 use crate::sql::hidden::rewrite_expressions;
+use crate::sql::limits::Cancellation;
 use crate::sql::temporal::span::INTERVAL;
 use crate::sql::walk::transform_up_with_subqueries;
 use crate::sql::workarounds::inspect::input_schema;
@@ -36,6 +37,7 @@ pub(crate) async fn statement_to_plan(
     if let Ok(plan) = state.statement_to_plan(statement.clone()).await {
         return Ok(plan);
     }
+    Cancellation::check()?;
 
     let mut lenient = state.clone();
     for name in ["sum", "avg"] {
