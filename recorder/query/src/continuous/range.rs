@@ -36,7 +36,10 @@ fn time_filter(node: &LogicalPlan, range: &TimeRange) -> Result<Option<Expr>> {
     let from = if is_windowed_table { range.from } else { range.from.saturating_sub(range.back) };
     let literal =
         |ns| Expr::Literal(ScalarValue::TimestampNanosecond(Some(ns), zone.clone()), None);
-    let lower_bound = Expr::Column(column.clone()).gt_eq(literal(from));
-    let upper_bound = Expr::Column(column).lt(literal(range.until));
+    let upper_bound = Expr::Column(column.clone()).lt(literal(range.until));
+    if from == i64::MIN {
+        return Ok(Some(upper_bound));
+    }
+    let lower_bound = Expr::Column(column).gt_eq(literal(from));
     Ok(Some(lower_bound.and(upper_bound)))
 }

@@ -22,7 +22,7 @@ use crate::output::Table;
 use crate::rollup::UseRollups;
 use crate::source::shards::Attempt;
 use crate::source::{
-    Catalog, ColumnRole, Diagnostics, OpenEnds, ReadScope, SeriesFindings, TableSource,
+    Catalog, ColumnRole, Diagnostics, OpenEnds, ReadScope, SeriesFindings, TableSource, TimeRange,
 };
 use crate::sql::limits::Restart;
 use crate::sql::{
@@ -168,10 +168,14 @@ impl EngineState {
         let failed = |error| QueryError::from_datafusion(error, sql, &known_tables, memory_limit);
 
         // Only the scope of a continuous query has a time range.
-        let plan = match scope.time_range() {
+        let mut plan = match scope.time_range() {
             Some(range) => continuous::restrict_to_range(logical, range).map_err(failed)?,
             None => logical,
         };
+        if let Some(until) = scope.end() {
+            let earlier = TimeRange { from: i64::MIN, until, ..TimeRange::default() };
+            plan = continuous::restrict_to_range(plan, &earlier).map_err(failed)?;
+        }
         let (plan, has_totals) =
             plan_series_functions(plan, &context, &catalog, scope, &self.dir, findings)
                 .map_err(failed)?;

@@ -237,11 +237,17 @@ impl Engine {
     /// Runs one statement on threads of its own, which stop when the future is dropped. It skips
     /// damaged data: see [`Table::damaged`].
     pub async fn query(&self, sql: &str) -> Result<Table, QueryError> {
+        self.query_for(sql, ReadScope::all()).await
+    }
+
+    /// Works like [`Engine::query`], within a read scope.
+    #[doc(hidden)]
+    pub async fn query_for(&self, sql: &str, scope: ReadScope) -> Result<Table, QueryError> {
         let threads = self.idle_threads.take()?;
         let state = self.state.clone();
         let sql = sql.to_owned();
         let result = threads.spawn(async move {
-            let table = state.collect(&sql, &ReadScope::all()).await;
+            let table = state.collect(&sql, &scope).await;
             (table, is_last_task().await)
         });
 
@@ -309,9 +315,7 @@ impl Engine {
         stop: &Stop<'_>,
     ) -> Result<Table, QueryError> {
         let memory = self.state.memory.bytes;
-        self.state.retrying(scope, |catalog| {
-            influxql::query(text, catalog, scope.database(), memory, stop)
-        })
+        self.state.retrying(scope, |catalog| influxql::query(text, catalog, scope, memory, stop))
     }
 
     /// Runs one statement and writes its rows, and returns their number. CSV and JSON stream in

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use tidewire_influxql::statement::{Listing, Show, Statement};
+use tidewire_influxql::statement::{Expr, Listing, Literal, Name, Op, Select, Show, Statement};
 use tidewire_influxql::{Options, QueryError as InfluxError, SourceError, parse};
 use tidewire_store::{DATABASE, StoreError};
 
@@ -13,7 +13,7 @@ use super::result::{database_list, to_table};
 use super::ros_names::resolve_ros_names;
 use crate::error::{QueryError, quote_hint, verb};
 use crate::output::Table;
-use crate::source::Catalog;
+use crate::source::{Catalog, ReadScope};
 
 /// The memory that one row of an aggregate may need.
 const ROW_BYTES: usize = 200;
@@ -21,16 +21,20 @@ const ROW_BYTES: usize = 200;
 /// The copies of a result in memory: as read, as series and as a table.
 const RESULT_COPIES: usize = 3;
 
-/// Runs one statement within `memory` bytes. `database` applies unless the statement names one.
+/// Runs one statement within `memory` bytes. The scope's database applies unless the statement names
+/// one.
 pub(crate) fn query(
     text: &str,
     catalog: Catalog,
-    database: Option<&str>,
+    scope: &ReadScope,
     memory: usize,
     stop: &Stop<'_>,
 ) -> Result<Table, QueryError> {
     let catalog = Arc::new(catalog);
-    let statement = parse_read_only(text, &catalog)?;
+    let mut statement = parse_read_only(text, &catalog)?;
+    if let (Statement::Select(select), Some(end)) = (&mut statement, scope.end()) {
+        end_before(select, end);
+    }
     if let Statement::Show(Show { what: Listing::Databases, .. }) = statement {
         catalog.require_all().map_err(QueryError::of_cluster)?;
         let databases = to_table(&database_list(catalog.databases()), Vec::new())?;
@@ -38,7 +42,7 @@ pub(crate) fn query(
     }
 
     let statement = &*resolve_ros_names(&statement, &|name| catalog.ros_topic(name));
-    let name = statement.database().or(database).unwrap_or(DATABASE);
+    let name = statement.database().or(scope.database()).unwrap_or(DATABASE);
     let database = open_database(&catalog, name, memory)?;
     if let Statement::Show(show) = statement {
         database.check_show(show)?;
@@ -57,6 +61,16 @@ pub(crate) fn query(
     let mut notes = database.notes(result.series.is_empty());
     notes.extend(catalog.diagnostics.warnings());
     Ok(to_table(&result, notes)?.with_missing(catalog.diagnostics.missing_data()))
+}
+
+/// Adds `time < end` to the condition, which also applies to subqueries.
+fn end_before(select: &mut Select, end: i64) {
+    let time = Expr::Name(Name { name: "time".to_owned(), kind: None });
+    let is_earlier = Expr::Binary(Op::Less, time.into(), Expr::Literal(Literal::Time(end)).into());
+    select.condition = Some(match select.condition.take() {
+        Some(condition) => Expr::Binary(Op::And, condition.into(), is_earlier.into()),
+        None => is_earlier,
+    });
 }
 
 /// Parses a text that must be a single statement, and must not modify anything.

@@ -27,6 +27,8 @@ pub struct ReadScope {
     /// The retention policy for a `DELETE` that names none.
     policy: Option<Arc<str>>,
     time_range: Option<Arc<TimeRange>>,
+    /// Rows from this time on are left out, in ns since the Unix epoch.
+    end: Option<i64>,
     is_partial: bool,
     has_influxdb_schema: bool,
 }
@@ -97,6 +99,16 @@ impl ReadScope {
 
     pub(crate) fn time_range(&self) -> Option<&TimeRange> {
         self.time_range.as_deref()
+    }
+
+    /// Leaves out the rows from a time on, in SQL and in the InfluxQL of an [`Engine`](crate::Engine).
+    #[doc(hidden)]
+    pub fn before(self, end: i64) -> Self {
+        Self { end: Some(end), ..self }
+    }
+
+    pub(crate) fn end(&self) -> Option<i64> {
+        self.end
     }
 
     /// Whether a topic or table of this name is visible.

@@ -2,10 +2,13 @@
 //! or pattern that it reads, in subqueries too.
 
 use tidewire_influxql::statement::{
-    Expr, Literal, Measurement, Op, Origin, Select, Statement, Which,
+    Expr, Literal, Measurement, Op, Origin, Select, Selected, Statement, Which,
 };
 
-use super::{ACCUMULATING_FUNCTIONS, Outline, OutlineCondition, OutputColumn};
+use super::{
+    ACCUMULATING_FUNCTIONS, DetailColumn, Outline, OutlineCondition, OutputColumn,
+    PICKING_FUNCTIONS,
+};
 
 impl Outline {
     /// Returns the outlines of the first statement, and none if that is invalid or no SELECT.
@@ -33,6 +36,7 @@ fn outline_of_measurement(select: &Select, measurement: &Measurement) -> Outline
         accumulates: selected.clone().any(accumulates),
         used_columns: selected.chain(&select.condition).flat_map(used_columns).collect(),
         outputs: tags.map(|tag| OutputColumn { column: tag.name.clone(), alias: None }).collect(),
+        details: select.selected.iter().filter_map(detail).collect(),
         has_wildcard: select.group.iter().any(|key| matches!(key, Expr::Star(_))),
         conditions: conditions(select),
         ..Outline::default()
@@ -41,6 +45,16 @@ fn outline_of_measurement(select: &Select, measurement: &Measurement) -> Outline
         Which::Name(name) => outline.with_table(measurement, name),
         Which::Pattern(_) => Outline { pattern: Some(measurement.clone()), ..outline },
     }
+}
+
+fn detail(selected: &Selected) -> Option<DetailColumn> {
+    let (default_name, is_picked) = match &selected.expr {
+        Expr::Name(name) => (&name.name, false),
+        Expr::Call(function, _) => (function, PICKING_FUNCTIONS.contains(&function.as_str())),
+        _ => return None,
+    };
+    let name = selected.alias.as_ref().unwrap_or(default_name).clone();
+    Some(DetailColumn { name, columns: used_columns(&selected.expr), is_picked })
 }
 
 /// Splits WHERE at its ANDs, from left to right.

@@ -12,6 +12,23 @@ use crate::TableSchema;
 /// The value of these functions grows with the number of rows, or with the time that they cover.
 const ACCUMULATING_FUNCTIONS: [&str; 5] = ["count", "sum", "integral", "increase", "time_in_state"];
 
+/// These functions give one of the values of many rows, or a text that is made of them.
+const PICKING_FUNCTIONS: [&str; 13] = [
+    "first",
+    "last",
+    "first_value",
+    "last_value",
+    "min",
+    "max",
+    "min_by",
+    "max_by",
+    "arg_min",
+    "arg_max",
+    "any_value",
+    "mode",
+    "string_agg",
+];
+
 /// How one SELECT of a statement reads one stored table. Names are as they were typed.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Outline {
@@ -24,6 +41,12 @@ pub struct Outline {
     pub shaping_columns: Vec<String>,
     /// The columns that it returns unchanged.
     pub outputs: Vec<OutputColumn>,
+    /// The columns of the result that the statement neither groups by nor makes distinct.
+    #[doc(hidden)]
+    pub details: Vec<DetailColumn>,
+    /// The columns that some SELECT of the statement groups by or makes distinct.
+    #[doc(hidden)]
+    pub key_columns: Vec<String>,
     /// A `*` in SQL's columns, or in InfluxQL's GROUP BY, returns more than `outputs`.
     pub has_wildcard: bool,
     /// The SELECT is SQL with GROUP BY or DISTINCT.
@@ -41,6 +64,18 @@ pub struct Outline {
 pub struct OutputColumn {
     pub column: String,
     pub alias: Option<String>,
+}
+
+/// A column of the result that may say something about a row, rather than which row it is.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq)]
+pub struct DetailColumn {
+    /// Its name in the result.
+    pub name: String,
+    /// The columns that it is computed from.
+    pub columns: Vec<String>,
+    /// It picks a value from many rows, as `last(mode)` does.
+    pub is_picked: bool,
 }
 
 /// One of the conditions that all rows of the result satisfy.

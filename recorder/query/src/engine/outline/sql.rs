@@ -6,11 +6,14 @@ use std::ops::ControlFlow;
 use datafusion::execution::context::SessionContext;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, Query, Select,
-    SelectItem, SetExpr, TableFactor, Visit, Visitor,
+    BinaryOperator, Distinct, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, Query,
+    Select, SelectItem, SetExpr, TableFactor, Visit, Visitor,
 };
 
-use super::{ACCUMULATING_FUNCTIONS, Outline, OutlineCondition, OutputColumn};
+use super::{
+    ACCUMULATING_FUNCTIONS, DetailColumn, Outline, OutlineCondition, OutputColumn,
+    PICKING_FUNCTIONS,
+};
 use crate::engine::check::on_parser_stack;
 use crate::sql::limits;
 use crate::sql::walk::{self, visit_expressions};
@@ -26,7 +29,7 @@ impl Outline {
             {
                 let _ = walk::visit(&statement, &mut collector);
             }
-            collector.outlines
+            collector.finish()
         });
         outlines.unwrap_or_default()
     }
@@ -49,6 +52,8 @@ struct OutlineCollector {
     /// The names that WITH has defined, in lower case. They are no stored tables.
     views: Vec<String>,
     outlines: Vec<Outline>,
+    /// The columns that any SELECT groups by or makes distinct.
+    key_columns: Vec<String>,
 }
 
 impl Visitor for OutlineCollector {
@@ -63,6 +68,15 @@ impl Visitor for OutlineCollector {
 }
 
 impl OutlineCollector {
+    fn finish(mut self) -> Vec<Outline> {
+        for outline in &mut self.outlines {
+            // An outer SELECT may group by what is a detail to an inner one.
+            outline.details.retain(|detail| !self.key_columns.contains(&detail.name));
+            outline.key_columns.clone_from(&self.key_columns);
+        }
+        self.outlines
+    }
+
     /// Adds a SELECT, or all SELECTs of a union. The first of a union names the columns of the
     /// others: it is passed as `first` once it is known, and returned.
     fn add_body<'a>(&mut self, body: &'a SetExpr, first: Option<&'a Select>) -> Option<&'a Select> {
@@ -81,6 +95,7 @@ impl OutlineCollector {
 
     /// The columns of the result have the names that `naming_select` gives them.
     fn add_select(&mut self, select: &Select, naming_select: &Select) {
+        self.key_columns.extend(keys(select).into_iter().flat_map(used_columns));
         let mut relations = Vec::new();
         for from in &select.from {
             relations.push(&from.relation);
@@ -135,6 +150,7 @@ fn outline_of_table(
         ..Outline::default()
     };
 
+    let keys = keys(select);
     for (item, naming_item) in select.projection.iter().zip(&naming_select.projection) {
         let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item else {
             outline.has_wildcard = true;
@@ -145,9 +161,61 @@ fn outline_of_table(
             SelectItem::UnnamedExpr(other) if other != expr => column_name(other),
             _ => None,
         };
+        if !keys.contains(&expr) {
+            outline.details.push(detail(expr, alias.clone()));
+        }
         outline.outputs.extend(column_name(expr).map(|column| OutputColumn { column, alias }));
     }
     Some(outline)
+}
+
+fn detail(expr: &Expr, alias: Option<String>) -> DetailColumn {
+    let own_name = match expr {
+        Expr::Identifier(name) => name.value.clone(),
+        Expr::CompoundIdentifier(parts) if let Some(name) = parts.last() => name.value.clone(),
+        other => other.to_string(),
+    };
+    DetailColumn {
+        name: alias.unwrap_or(own_name),
+        columns: used_columns(expr),
+        is_picked: is_picked(expr),
+    }
+}
+
+fn is_picked(expr: &Expr) -> bool {
+    contains(expr, |inner| PICKING_FUNCTIONS.iter().any(|name| is_call(inner, name)))
+}
+
+/// The expressions that a SELECT groups by or makes distinct.
+fn keys(select: &Select) -> Vec<&Expr> {
+    let selected = select.projection.iter().filter_map(selected_expr);
+    let written = match (&select.distinct, &select.group_by) {
+        (Some(Distinct::On(keys)), _) => keys,
+        (Some(Distinct::Distinct), _) | (_, GroupByExpr::All(_)) => {
+            return selected.filter(|expr| !is_picked(expr)).collect();
+        }
+        (_, GroupByExpr::Expressions(keys, _)) => keys,
+    };
+    written.iter().map(|key| selected_by(key, select).unwrap_or(key)).collect()
+}
+
+/// The selected expression that a key names by its position or its alias.
+fn selected_by<'a>(key: &Expr, select: &'a Select) -> Option<&'a Expr> {
+    let text = key.to_string();
+    if let Ok(position) = text.parse::<usize>() {
+        return selected_expr(select.projection.get(position.checked_sub(1)?)?);
+    }
+    select.projection.iter().find_map(|item| match item {
+        SelectItem::ExprWithAlias { expr, alias } if alias.to_string() == text => Some(expr),
+        _ => None,
+    })
+}
+
+fn selected_expr(item: &SelectItem) -> Option<&Expr> {
+    match item {
+        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
+        _ => None,
+    }
 }
 
 /// Splits WHERE and the ON of joins at their ANDs.
