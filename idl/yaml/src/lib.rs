@@ -26,6 +26,7 @@ mod fields;
 mod problem;
 mod read;
 mod scalar;
+mod secrets;
 mod source;
 mod span;
 mod syntax_error;

@@ -10,6 +10,7 @@
 
 use std::fmt;
 
+use crate::secrets;
 use crate::span::Span;
 
 /// More diagnostics at once are of no use.
@@ -36,6 +37,15 @@ impl Problem {
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if secrets::is_evident_in(self.span.text()) {
+            return self.without_values(self.span.text()).write(f);
+        }
+        self.write(f)
+    }
+}
+
+impl Problem {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Excerpt { text, underline } = Excerpt::around(&self.span);
         let number = self.span.line.to_string();
         let indent = " ".repeat(number.len());
