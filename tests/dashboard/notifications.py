@@ -1,38 +1,19 @@
 """What receivers get from a server's alert rules. Slack's and Microsoft's own libraries check the messages for them."""
 
+import hashlib
 import json
 import os
 import re
-import ssl
-import subprocess
 import time
 import urllib.error
 import urllib.request
 
 from aiosmtpd.smtp import AuthResult
 from microsoft_teams import cards
-from receivers import Inbox, Webhook, mail_to, serve
+from receivers import Inbox, Webhook, certificate, mail_to, serve
+from rules import HOT, RECENT, add_rule, firing, wait_for
 from slack_sdk.models.blocks import Block
-from support import SECOND, TIMEOUT_SECONDS, Server, free_port, run, tidewire
-
-RECENT = "time > now() - interval '1 hour'"
-HOT = {"query": f"SELECT name, last(celsius) AS celsius FROM oven WHERE {RECENT} GROUP BY name", "when": "celsius > 300"}
-
-
-def add_rule(server, name, rule):
-    server.request(f"api/v1/alerts/rules?name={name}", json.dumps({"every": "1s", **rule}), "PUT")
-
-
-def wait_for(server, is_reached, path="api/v1/alerts"):
-    end = time.monotonic() + TIMEOUT_SECONDS
-    while not is_reached(answer := json.loads(server.request(path))):
-        assert time.monotonic() < end, answer
-        time.sleep(0.1)
-    return answer
-
-
-def firing(overview):
-    return {(it["rule"], it["labels"].get("rule"), it["machine"]) for it in overview["alerts"] if it["state"] == "firing"}
+from support import SECOND, Server, free_port, run, tidewire
 
 
 async def test_slack_and_teams_get_every_machine_within_their_limits(_page, folder):
@@ -68,15 +49,6 @@ async def test_slack_and_teams_get_every_machine_within_their_limits(_page, fold
             named += [text.split(":")[0] for text in texts if ": hot hot" in text]
     assert named == names
     assert "secret-path" not in server.request("api/v1/alerts")
-
-
-def certificate(folder, name):
-    key, cert = folder / f"{name}.key", folder / f"{name}.pem"
-    command = "openssl req -x509 -newkey ed25519 -nodes -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE"
-    subprocess.run([*command.split(), "-subj", f"/CN={name}", "-keyout", key, "-out", cert], check=True, capture_output=True)
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(cert, key)
-    return context
 
 
 def authenticate(_server, _session, _envelope, _mechanism, login):
@@ -216,7 +188,7 @@ async def test_a_cluster_notifies_once_and_survives_its_leader(_page, folder):
         server.request("api/v1/alerts/test", method="POST")
         subjects += iter(lambda: inbox.take()["Subject"], "[Firing] Test")
     assert set(subjects) == {"[Firing] hot: a"}
-    # An overloaded machine may cause an election, after which a notification is repeated on purpose.
+    # An overloaded machine may cause an election, during which a notification may be repeated.
     assert len(subjects) == 1 or count_elections(servers) > elections
 
     servers[0].process.kill()
@@ -233,13 +205,23 @@ def status_of_delete(url, token):
         return refusal.code
 
 
-async def test_only_a_token_for_alerts_ends_a_silence(_page, folder):
+async def test_only_a_token_for_silences_ends_one(_page, folder):
     tidewire("serve", "-d", folder, "--http", "127.0.0.1:0", "--for", "100ms")
-    tokens = [json.loads(tidewire("token", "add", table, "-d", folder, "--write", table, "--json"))["token"] for table in ("oven", "alert")]
+    tokens = [json.loads(tidewire("token", "add", right, "-d", folder, f"--{right}", "--json"))["token"] for right in ("write", "silence")]
     server = Server(folder)
     silence = json.loads(server.request("api/v1/alerts/silences", '{"labels": {}, "for": "1h"}'))
     url = f"{server.url}api/v1/alerts/silences?id={silence['id']}"
     assert [status_of_delete(url, token) for token in tokens] == [403, 204]
+
+
+async def test_a_token_from_before_that_right_still_silences(_page, folder):
+    server = Server(folder)
+    server.stop()
+    token = {"name": "old", "created": 1, "write": ["alert"], "hash": hashlib.sha256(b"tw_old").hexdigest()}
+    (folder / "tokens.json").write_text(json.dumps({"tokens": [token]}))
+    server.start()
+    silence = json.loads(server.request("api/v1/alerts/silences", '{"labels": {}, "for": "1h"}'))
+    assert status_of_delete(f"{server.url}api/v1/alerts/silences?id={silence['id']}", "tw_old") == 204
 
 
 run(globals())

@@ -5,6 +5,8 @@ import email.policy
 import http.server
 import json
 import queue
+import ssl
+import subprocess
 import threading
 
 from aiosmtpd.controller import Controller
@@ -43,11 +45,25 @@ def mail_to(port, **settings):
     return {"to": "ops@example.com", "from": "Tidewire <tidewire@example.com>", "smtp": f"smtp://127.0.0.1:{port}", **settings}
 
 
+def certificate(folder, name):
+    key, cert = folder / f"{name}.key", folder / f"{name}.pem"
+    command = "openssl req -x509 -newkey ed25519 -nodes -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE"
+    subprocess.run([*command.split(), "-subj", f"/CN={name}", "-keyout", key, "-out", cert], check=True, capture_output=True)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(cert, key)
+    return context
+
+
 class Webhook(http.server.ThreadingHTTPServer):
-    def __init__(self):
+    """It accepts requests while its `status` is 200."""
+
+    def __init__(self, tls=None):
         super().__init__(("127.0.0.1", 0), WebhookHandler)
         self.bodies = queue.Queue()
-        self.url = f"http://127.0.0.1:{self.server_port}/secret-path"
+        self.status = 200
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}/secret-path"
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def take(self):
@@ -57,9 +73,14 @@ class Webhook(http.server.ThreadingHTTPServer):
 class WebhookHandler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         assert self.headers["Content-Type"].startswith("application/json")
-        self.server.bodies.put(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-        self.send_response_only(200)
+        body, status = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), self.server.status
+        if status == 200:
+            self.server.bodies.put(body)
+        reply = b"" if status == 200 else f"Cannot POST {self.path}".encode()
+        self.send_response_only(status)
+        self.send_header("Content-Length", str(len(reply)))
         self.end_headers()
+        self.wfile.write(reply)
 
 
 def serve(folder, send, *options):

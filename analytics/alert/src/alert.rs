@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use tidewire_types::event;
@@ -124,6 +125,13 @@ impl Alert {
     }
 }
 
+/// Whether an alert has a label. `alertname` also stands for the alerts about that rule, such as
+/// `NoData`, which name it in a label of its own.
+pub(crate) fn has_label(labels: &Labels, name: &str, value: &str) -> bool {
+    let has = |name: &str| labels.get(name).is_some_and(|label| label == value);
+    has(name) || (name == NAME_LABEL && has(RULE_LABEL))
+}
+
 /// Hashes labels as Alertmanager does, and returns 16 hex digits.
 pub(crate) fn fingerprint(labels: &Labels) -> String {
     let mut hash = FNV_OFFSET_BASIS;
@@ -138,6 +146,11 @@ pub(crate) fn fingerprint(labels: &Labels) -> String {
 /// Converts ns since the Unix epoch, clamped to the end of the year 9999.
 pub(crate) fn timestamp(ns: i64) -> Timestamp {
     Timestamp::from_nanosecond(ns.into()).unwrap_or(Timestamp::MAX)
+}
+
+/// A time as people read it, such as `2026-05-01 14:00:00 CEST`.
+pub(crate) fn local_time(time: Timestamp, zone: &TimeZone) -> String {
+    time.to_zoned(zone.clone()).strftime("%F %T %Z").to_string()
 }
 
 fn rfc3339(ns: i64) -> String {

@@ -57,6 +57,12 @@ pub(crate) struct ActiveAlert {
     seen: i64,
     /// When it began to fire. `None` while it is pending.
     fired: Option<i64>,
+    /// When receivers were last reminded of it.
+    #[serde(default)]
+    reminded: Option<i64>,
+    /// Why it is no longer found, if that is no sign of recovery.
+    #[serde(default)]
+    lost_because: Option<String>,
     /// Within [`ActiveAlerts::step`], this marks the entries that the evaluation has found.
     #[serde(skip)]
     met: bool,
@@ -70,7 +76,8 @@ impl ActiveAlert {
         Notification {
             alert: Alert { labels, annotations, values, starts, ends },
             place,
-            withdrawn: None,
+            withdrawn: ends.and_then(|_| self.lost_because.clone()),
+            is_reminder: false,
         }
     }
 }
@@ -106,6 +113,7 @@ impl ActiveAlerts {
                 let entry = slot.into_mut();
                 entry.finding = finding;
                 entry.seen = now;
+                entry.lost_because = None;
                 entry.met = true;
                 entry
             }
@@ -116,6 +124,8 @@ impl ActiveAlerts {
                     since: now,
                     seen: now,
                     fired: None,
+                    reminded: None,
+                    lost_because: None,
                     met: true,
                     finding,
                 })
@@ -160,6 +170,37 @@ impl ActiveAlerts {
 
     pub fn firing(&self) -> impl Iterator<Item = Notification> {
         self.entries.values().filter_map(|entry| Some(entry.notification(entry.fired?, None)))
+    }
+
+    pub fn contains(&self, labels: &Labels) -> bool {
+        self.entries.contains_key(labels)
+    }
+
+    pub fn is_firing(&self, labels: &Labels) -> bool {
+        self.entries.get(labels).is_some_and(|entry| entry.fired.is_some())
+    }
+
+    /// The firing alerts of a rule that receivers have not heard of for `interval`.
+    pub fn remind(&mut self, rule: &str, interval: i64, now: i64) -> Vec<Notification> {
+        let mut reminders = Vec::new();
+        for entry in self.entries.values_mut().filter(|entry| entry.origin.rule == rule) {
+            let Some(fired) = entry.fired else { continue };
+            // The clock may have been set back.
+            if now.saturating_sub(entry.reminded.unwrap_or(fired)).abs() >= interval {
+                entry.reminded = Some(now);
+                self.changes += 1;
+                reminders
+                    .push(Notification { is_reminder: true, ..entry.notification(fired, None) });
+            }
+        }
+        reminders
+    }
+
+    /// Makes an alert end as withdrawn for this reason, unless it is found again in time.
+    pub fn mark_lost(&mut self, labels: &Labels, reason: &str) {
+        if let Some(entry) = self.entries.get_mut(labels) {
+            entry.lost_because = Some(reason.to_owned());
+        }
     }
 
     /// The pending alerts. Each starts when its condition was first met.
@@ -209,16 +250,11 @@ impl ActiveAlerts {
         self.entries.values().cloned().collect()
     }
 
-    /// Resumes from a snapshot. Alerts of rules that no longer exist are withdrawn.
-    pub fn restore(
-        &mut self,
-        entries: Vec<ActiveAlert>,
-        rule_exists: impl Fn(&str) -> bool,
-        now: i64,
-        out: &mut Vec<Notification>,
-    ) {
-        self.entries.extend(entries.into_iter().map(|entry| (entry.finding.labels.clone(), entry)));
-        self.withdraw(|origin, _| !rule_exists(&origin.rule), "Its rule was removed.", now, out);
+    /// Replaces all alerts by those of a snapshot.
+    pub fn restore(&mut self, entries: Vec<ActiveAlert>, now: i64) {
+        // A snapshot is not renewed for each evaluation, so its alerts may have been found until now.
+        let renewed = entries.into_iter().map(|entry| ActiveAlert { seen: now, ..entry });
+        self.entries = renewed.map(|entry| (entry.finding.labels.clone(), entry)).collect();
     }
 }
 
@@ -279,12 +315,18 @@ mod tests {
         rule.step(0, &["p1"]);
         rule.step(10, &["p1", "p2"]);
         let saved = serde_json::to_string(&rule.0.entries()).unwrap();
-        let (mut out, mut next) = (Vec::new(), Rule(ActiveAlerts::default(), rule.1));
-        next.0.restore(serde_json::from_str(&saved).unwrap(), |_| true, 15, &mut out);
-        assert!(out.is_empty());
-        assert_eq!(next.step(20, &["p1", "p2"]), ["firing p2 @ 20"]);
-        let mut other = ActiveAlerts::default();
-        other.restore(serde_json::from_str(&saved).unwrap(), |_| false, 15, &mut out);
-        assert_eq!((out.len(), out[0].ends, other.counts()), (1, Some(15), (0, 0)));
+        let mut next = Rule(ActiveAlerts::default(), AlertTiming { keep_firing_for: 10, ..rule.1 });
+        next.0.restore(serde_json::from_str(&saved).unwrap(), 25);
+        assert_eq!(next.step(30, &["p2"]), ["firing p2 @ 30"]);
+        assert_eq!(next.step(35, &["p2"]), ["resolved p1 @ 10"]);
+    }
+
+    #[test]
+    fn a_reminder_is_due_at_each_interval_while_an_alert_fires() {
+        let mut rule = Rule(ActiveAlerts::default(), AlertTiming::default());
+        rule.step(5, &["p1"]);
+        let counts = [14, 15, 24, 25].map(|now| rule.0.remind("hot", 10, now).len());
+        assert_eq!(counts, [0, 1, 0, 1]);
+        assert!(rule.0.remind("other", 10, 99).is_empty());
     }
 }

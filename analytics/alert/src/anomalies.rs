@@ -30,6 +30,15 @@ pub(crate) struct AnomalyReader {
     since: i64,
 }
 
+/// What has happened to the open anomalies of a topic.
+#[derive(Default)]
+pub(crate) struct AnomalyNews {
+    /// Their successive states; empty if they are unchanged.
+    pub states: Vec<ResultSet>,
+    /// The anomalies that are no longer open because their detector has left the bus.
+    pub orphans: ResultSet,
+}
+
 impl AnomalyReader {
     pub fn new(participant: &Participant, topic: &str, qos: &Qos) -> Result<Self, AlertError> {
         let reader = participant.reader(topic, qos)?;
@@ -60,8 +69,8 @@ impl AnomalyReader {
         self.reader.topic()
     }
 
-    /// Returns the successive states of the open set since the last call; empty if unchanged.
-    pub fn take(&mut self, participant: &Participant) -> Vec<ResultSet> {
+    /// Returns what has happened since the last call.
+    pub fn take(&mut self, participant: &Participant) -> AnomalyNews {
         let mut states = Vec::new();
         let mut has_history = false;
         loop {
@@ -88,11 +97,14 @@ impl AnomalyReader {
         }
 
         let has_grown = self.follow_incidents(participant);
-        let had_orphans = self.open.close_orphans(|writer| participant.is_there(writer));
-        if had_orphans || has_history || has_grown {
+        let orphans = self.open.take_orphans(|writer| participant.is_there(writer));
+        if !orphans.0.is_empty() || has_history || has_grown {
             states.push(self.open.result());
         }
-        states
+        if states.is_empty() {
+            return AnomalyNews::default();
+        }
+        AnomalyNews { states, orphans: orphans.result() }
     }
 
     /// Reads the new incidents. Returns whether the score of an open anomaly has grown.
@@ -222,15 +234,17 @@ impl OpenAnomalies {
         has_grown
     }
 
-    /// Closes the anomalies whose detector is gone. Returns whether there were any.
-    fn close_orphans(&mut self, is_alive: impl Fn(&Guid) -> bool) -> bool {
-        let before = self.0.len();
-        self.0.retain(|key, _| is_alive(&key.writer));
-        self.0.len() < before
+    /// Removes the anomalies whose detector is gone.
+    fn take_orphans(&mut self, is_alive: impl Fn(&Guid) -> bool) -> Self {
+        Self(self.0.extract_if(.., |key, _| !is_alive(&key.writer)).collect())
     }
 
     fn result(&self) -> ResultSet {
-        ResultSet { columns: columns(), rows: self.0.iter().map(row).collect(), notes: Vec::new() }
+        ResultSet {
+            columns: columns(),
+            rows: self.0.iter().map(row).collect(),
+            ..ResultSet::default()
+        }
     }
 }
 
@@ -319,6 +333,7 @@ mod tests {
         // The end of the last one was lost: a detector has one at a time for each point.
         assert!(open.apply(detector, anomaly("p2", 20, 2.0, "pump/pca")).is_none());
         assert_eq!(points(&open), ["p2"]);
-        assert!(open.close_orphans(|_| false) && points(&open).is_empty());
+        assert_eq!(points(&open.take_orphans(|_| false)), ["p2"]);
+        assert!(points(&open).is_empty());
     }
 }

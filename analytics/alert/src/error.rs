@@ -56,8 +56,8 @@ pub(crate) enum EvaluationError {
     MissingGroups(String),
     #[error("`by` names `{name}`; the result has {available}")]
     UnknownLabelColumn { name: String, available: String },
-    #[error("`when`: {explanation}")]
-    InvalidCondition { explanation: String },
+    #[error("`{key}`: {explanation}")]
+    InvalidCondition { key: &'static str, explanation: String },
     #[error("`when` cannot be evaluated: {0}")]
     ConditionFailed(#[from] CdrError),
     #[error("more than {limit} alerts at once; group the rows in the query")]

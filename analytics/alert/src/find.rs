@@ -36,10 +36,18 @@ pub(crate) struct Finding {
     /// the time of the first evaluation that has missed it.
     #[serde(default)]
     pub missed_at: Option<i64>,
+    /// A hash of the query that has returned the row.
+    #[serde(default)]
+    pub query: Option<String>,
 }
 
-/// The rows that meet the rule's condition. Of rows with equal labels the first is kept.
-pub(crate) fn find(rule: &Rule, result: &ResultSet) -> Result<Vec<Finding>, EvaluationError> {
+/// The rows that meet the rule's condition, and those of firing alerts that do not meet its
+/// `resolve_when` yet. Of rows with equal labels the first is kept.
+pub(crate) fn find(
+    rule: &Rule,
+    result: &ResultSet,
+    is_firing: impl Fn(&Labels) -> bool,
+) -> Result<Vec<Finding>, EvaluationError> {
     if result.rows.is_empty() && rule.missing == MissingPolicy::Fire {
         return Ok(vec![no_rows(rule)]);
     }
@@ -49,19 +57,22 @@ pub(crate) fn find(rule: &Rule, result: &ResultSet) -> Result<Vec<Finding>, Eval
     }
 
     let labelled = label_columns(rule, result)?;
-    let condition = match &rule.when {
-        Some(when) => Some(compile_condition(when, result)?),
-        None => None,
+    let compile = |key, text: &Option<String>| {
+        text.as_ref().map(|text| compile_condition(key, text, result)).transpose()
     };
+    let condition = compile("when", &rule.when)?;
+    let recovery = compile("resolve_when", &rule.resolve_when)?;
 
     let mut found = BTreeMap::new();
     for row in &result.rows {
-        if let Some(condition) = &condition
-            && !condition.holds(row)?
-        {
+        let is_met = condition.as_ref().map_or(Ok(true), |condition| condition.holds(row))?;
+        if !is_met && recovery.as_ref().map_or(Ok(true), |recovery| recovery.holds(row))? {
             continue;
         }
         let labels = row_labels(rule, result, &labelled, row);
+        if !is_met && !is_firing(&labels) {
+            continue;
+        }
         found
             .entry(labels.clone())
             .or_insert_with(|| finding(rule, result, &labelled, row, labels));
@@ -107,9 +118,14 @@ fn label_columns(rule: &Rule, result: &ResultSet) -> Result<Vec<usize>, Evaluati
     named.collect()
 }
 
-fn compile_condition(when: &str, result: &ResultSet) -> Result<Condition, EvaluationError> {
-    Condition::new(when, "result", &result.columns)
-        .map_err(|error| EvaluationError::InvalidCondition { explanation: explain(&error, result) })
+fn compile_condition(
+    key: &'static str,
+    text: &str,
+    result: &ResultSet,
+) -> Result<Condition, EvaluationError> {
+    Condition::new(text, "result", &result.columns).map_err(|error| {
+        EvaluationError::InvalidCondition { key, explanation: explain(&error, result) }
+    })
 }
 
 /// Puts an error in a condition on one line, with its remedies.
@@ -235,7 +251,6 @@ mod tests {
     fn result(rows: &[Value]) -> ResultSet {
         let column = |name: &str, kind| Column { name: name.into(), kind };
         ResultSet {
-            notes: Vec::new(),
             columns: vec![
                 column("point", ColumnKind::Text),
                 column("a.unit", ColumnKind::Text),
@@ -243,13 +258,17 @@ mod tests {
                 column("id", ColumnKind::Integer),
             ],
             rows: rows.iter().map(|row| row.as_array().unwrap().clone()).collect(),
+            ..ResultSet::default()
         }
     }
 
     fn found(rule: &str, result: &ResultSet) -> Result<Vec<Finding>, String> {
         let text = format!("alerts: {{hot: {{query: SELECT 1, {rule}}}}}");
         let rules = Rules::parse("r.yaml", &text).unwrap_or_else(|error| panic!("{error}"));
-        find(&rules.rules[0], result).map_err(|error| error.to_string())
+        find(&rules.rules[0], result, |labels| {
+            labels.get("point").is_some_and(|point| point == "firing")
+        })
+        .map_err(|error| error.to_string())
     }
 
     #[test]
@@ -284,6 +303,17 @@ mod tests {
             by_id[2].annotations[SUMMARY],
             "hot, point = p2, a.unit = nothing, celsius = 99"
         );
+    }
+
+    #[test]
+    fn between_its_two_limits_an_alert_stays_as_it_is() {
+        let rule = "when: celsius > 90, resolve_when: celsius < 85";
+        let count = |point: &str, celsius: Value| {
+            found(rule, &result(&[json!([point, "C", celsius, 1])])).unwrap().len()
+        };
+        assert_eq!([91, 88, 84].map(|celsius| count("calm", celsius.into())), [1, 0, 0]);
+        assert_eq!([91, 88, 84].map(|celsius| count("firing", celsius.into())), [1, 1, 0]);
+        assert_eq!(count("firing", Value::Null), 1);
     }
 
     #[test]

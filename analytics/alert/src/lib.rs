@@ -5,8 +5,8 @@
 //! A rule queries a recording periodically, or reads the anomalies of detectors. Each matching row
 //! is an alert: pending, then firing, then resolved. Alerts are sent by e-mail, to Slack and Teams,
 //! to the bus, to webhooks and to Prometheus's Alertmanager. Start at [`Rules`] for the file,
-//! `evaluator` for evaluation, `alert_state` for an alert's life cycle and `receivers` for
-//! notifications.
+//! `evaluator` for evaluation, `alert_state` for an alert's life cycle, `receivers` for
+//! notifications and `cluster` for which recorder does what.
 //!
 //! ```
 //! use tidewire_alert::{Rules, once};
@@ -31,15 +31,17 @@
 //!   |
 //! 1 | alerts: {hot: {query: SELECT 1 AS n, wehn: n > 2}}
 //!   |                                      ^^^^
-//!   = did you mean `when`? known: query, influxql, anomaly, when, for, keep_firing_for, every, by, labels, text, annotations, missing");
+//!   = did you mean `when`? known: query, influxql, anomaly, when, resolve_when, for, keep_firing_for, remind_every, every, by, labels, text, annotations, missing");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
 mod alert;
 mod alert_state;
 mod anomalies;
+mod cluster;
 mod condition;
 mod deprecated;
+mod details;
 mod dispatch;
 mod error;
 mod evaluator;

@@ -20,6 +20,9 @@ pub(crate) struct Notification {
     /// Why the alert has ended, if not because its condition has passed.
     #[serde(default)]
     pub withdrawn: Option<String>,
+    /// Nothing has changed: the alert is sent again because it still fires.
+    #[serde(default)]
+    pub is_reminder: bool,
 }
 
 /// Where an alert was found.

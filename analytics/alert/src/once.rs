@@ -1,12 +1,14 @@
 //! Evaluates all rules a single time, to show what would fire. Nothing is sent or saved.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use crate::alert::Alert;
 use crate::alert_state::{ActiveAlerts, AlertOrigin, AlertTiming};
-use crate::find::{Finding, find};
+use crate::evaluator::Evaluator;
+use crate::find::Finding;
 use crate::recording::Recording;
-use crate::rules::{RuleSource, Rules};
+use crate::rules::Rules;
 
 /// The result of evaluating one rule.
 #[derive(Clone, Debug)]
@@ -20,17 +22,10 @@ pub struct RuleResult {
 /// Evaluates each rule once on the recording in `dir`. Rules on anomalies are skipped.
 pub fn once(rules: &Rules, dir: Option<&Path>) -> Vec<RuleResult> {
     let now = tidewire_bus::now_ns();
-    let mut recording = Recording::new(dir);
+    let mut evaluator = Evaluator::new(Arc::new(rules.clone()), Recording::new(dir));
     let mut results = Vec::new();
-    for rule in &rules.rules {
-        let RuleSource::Query { language, text } = &rule.rule_source else { continue };
-        let found = recording.execute(*language, text).and_then(|result| {
-            for note in &result.notes {
-                tracing::warn!("the alert {} has a query with a note: {note}", rule.name);
-            }
-            find(rule, &result)
-        });
-        let alerts = match found {
+    for (index, rule) in rules.rules.iter().enumerate().filter(|(_, rule)| rule.topic().is_none()) {
+        let alerts = match evaluator.findings(index, now) {
             Ok(findings) => Ok(fire_at_once(&rule.name, findings, now)),
             Err(error) => Err(error.to_string()),
         };

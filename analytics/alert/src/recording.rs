@@ -84,13 +84,15 @@ impl Recording {
         Self { open, server_stop: Some(stop), ..Self::new(Some(dir)) }
     }
 
-    /// Runs a query on the current data.
+    /// Runs a query on the current data, without the rows from `end` on.
     pub fn execute(
         &mut self,
         language: QueryLanguage,
         query: &str,
+        end: Option<i64>,
     ) -> Result<ResultSet, EvaluationError> {
-        let table = self.run(language, query)?;
+        let scope = end.map_or_else(ReadScope::all, |end| ReadScope::all().before(end));
+        let table = self.run(language, query, scope)?;
 
         // In a sharded cluster, a result without the rows of the other replica groups would resolve
         // their alerts.
@@ -100,15 +102,14 @@ impl Recording {
         {
             return Err(EvaluationError::MissingGroups(why.clone()));
         }
-        // A partial result is still worth an alert; `tidewire verify` reports the damage.
-        for part in table.damaged() {
-            tracing::debug!(query, part, "damaged");
-        }
 
-        let result = ResultSet::from(&table);
+        // A partial result is still worth an alert.
+        let mut result = ResultSet::from(&table);
         // Without rows, InfluxQL does not say which columns it would have.
-        let is_blank = language == QueryLanguage::InfluxQl && result.rows.is_empty();
-        Ok(if is_blank { ResultSet::default() } else { result })
+        if language == QueryLanguage::InfluxQl && result.rows.is_empty() {
+            result = ResultSet { lacks: result.lacks, ..ResultSet::default() };
+        }
+        Ok(result)
     }
 
     /// Whether the server is stopping, which cuts queries short.
@@ -146,7 +147,12 @@ impl Recording {
         Some(StoredTable { has_events: has_event_type || is_event_table, schema })
     }
 
-    fn run(&mut self, language: QueryLanguage, query: &str) -> Result<Table, QueryError> {
+    fn run(
+        &mut self,
+        language: QueryLanguage,
+        query: &str,
+        scope: ReadScope,
+    ) -> Result<Table, QueryError> {
         let engine = match &mut self.engine {
             Some(engine) => engine,
             None => self.engine.insert((self.open)()?),
@@ -160,8 +166,8 @@ impl Recording {
             })
         };
         match language {
-            QueryLanguage::Sql => sql_until(engine, query, must_stop),
-            QueryLanguage::InfluxQl => engine.influxql_until(query, &ReadScope::all(), &must_stop),
+            QueryLanguage::Sql => sql_until(engine, query, scope, must_stop),
+            QueryLanguage::InfluxQl => engine.influxql_until(query, &scope, &must_stop),
         }
     }
 }
@@ -170,11 +176,12 @@ impl Recording {
 fn sql_until(
     engine: &Engine,
     query: &str,
+    scope: ReadScope,
     must_stop: impl Fn() -> bool,
 ) -> Result<Table, QueryError> {
     let timer = tokio::runtime::Builder::new_current_thread().enable_time().build();
     timer.map_err(QueryError::Runtime)?.block_on(async {
-        let mut running = pin!(engine.query(query));
+        let mut running = pin!(engine.query_for(query, scope));
         while !must_stop() {
             if let Ok(result) = tokio::time::timeout(STOP_INTERVAL, &mut running).await {
                 return result;

@@ -5,6 +5,7 @@
 //! it is no longer listed. Without a window it stays listed, and has stopped once it is overdue.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +44,9 @@ pub(crate) struct Reporter {
     longest_pause: i64,
     /// When the series was first seen to have stopped. `None` while it reports.
     pub stopped_at: Option<i64>,
+    /// This process has seen a report. After a restart, the time since the saved one is no pause.
+    #[serde(skip)]
+    has_seen_report: bool,
 }
 
 impl From<Vec<(Labels, Reporter)>> for Reporters {
@@ -62,7 +66,7 @@ impl Reporter {
         if self.latest_row == latest_row {
             return;
         }
-        if self.reports > 0 {
+        if self.has_seen_report {
             // An outage may be a slow series' habit, but one long outage must not hide all later
             // ones.
             let limit = if self.stopped_at.is_some() { self.timeout() } else { i64::MAX };
@@ -71,6 +75,7 @@ impl Reporter {
         self.latest_row = latest_row;
         self.reported_at = now;
         self.reports += 1;
+        self.has_seen_report = true;
     }
 
     /// The pause after which the series is overdue.
@@ -144,8 +149,18 @@ impl Reporters {
         replaced.map(|(series, _)| series).collect()
     }
 
-    pub fn count(&self) -> usize {
-        self.0.len()
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// A hash of what is worth saving. It stays the same while all series report as usual.
+    pub fn digest(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        for (series, reporter) in &self.0 {
+            let pace = reporter.has_rhythm().then(|| reporter.timeout().ilog2());
+            (series, reporter.stopped_at, pace).hash(&mut hasher);
+        }
+        hasher.finish()
     }
 
     pub fn stopped(&self) -> impl Iterator<Item = (&Labels, &Reporter)> {

@@ -10,6 +10,8 @@ pub(crate) struct ResultSet {
     pub rows: Vec<Vec<Value>>,
     /// The warnings of the query.
     pub notes: Vec<String>,
+    /// What the rows lack, because it is damaged or unavailable.
+    pub lacks: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -23,7 +25,7 @@ pub(crate) struct Column {
 pub(crate) enum ColumnKind {
     /// Strings, which become the labels of an alert.
     Text,
-    /// Timestamps and other values that are formatted as strings.
+    /// Timestamps, and other strings that say something about a row without identifying it.
     Formatted,
     Integer,
     Unsigned,
@@ -54,6 +56,7 @@ impl From<&Table> for ResultSet {
             columns: columns.map(|(name, kind)| Column { name, kind }).collect(),
             rows: table.float_rows().collect(),
             notes: table.notes().to_vec(),
+            lacks: table.damaged().first().cloned(),
         }
     }
 }

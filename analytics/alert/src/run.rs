@@ -67,8 +67,13 @@ pub fn run(
     };
 
     let state = options.state.as_deref().map(StateFile::open).transpose()?;
-    let mut dispatcher =
-        Dispatcher::start(rules, Recording::new(options.dir.as_deref()), options.pauses, state)?;
+    let mut dispatcher = Dispatcher::start(
+        rules,
+        Recording::new(options.dir.as_deref()),
+        options.pauses,
+        state,
+        None,
+    )?;
     if let Some(participant) = participant
         && let Err(error) = dispatcher.subscribe(participant, profile.as_ref())
     {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::alert::{Labels, NAME_LABEL, RULE_LABEL};
+use crate::alert::{Labels, has_label};
 use crate::notification::Notification;
 
 /// Keeps the alerts that match it from being sent, for a time.
@@ -20,11 +20,7 @@ pub struct Silence {
 
 impl Silence {
     fn matches(&self, labels: &Labels) -> bool {
-        self.labels.iter().all(|(name, value)| {
-            // `NoData` and `RuleError` name their rule in a label of its own.
-            let is_about_rule = name == NAME_LABEL && labels.get(RULE_LABEL) == Some(value);
-            labels.get(name) == Some(value) || is_about_rule
-        })
+        self.labels.iter().all(|(name, value)| has_label(labels, name, value))
     }
 }
 
@@ -36,11 +32,13 @@ pub(crate) struct Silencer {
 }
 
 impl Silencer {
-    pub fn new(withheld: Vec<Notification>) -> Self {
-        Self {
-            silences: Vec::new(),
-            withheld: withheld.into_iter().map(|change| (change.labels.clone(), change)).collect(),
-        }
+    pub fn restore(&mut self, withheld: Vec<Notification>) {
+        self.withheld =
+            withheld.into_iter().map(|change| (change.labels.clone(), change)).collect();
+    }
+
+    pub fn is_withheld(&self, labels: &Labels) -> bool {
+        self.withheld.contains_key(labels)
     }
 
     pub fn withheld(&self) -> Vec<Notification> {

@@ -1,7 +1,7 @@
 //! The state file, which keeps alerts across restarts, so that no notification is repeated or lost.
 //!
 //! It is one JSON object, [`SavedAlertState`]. The members with a default may be missing from
-//! the file of an earlier release.
+//! the file of an earlier release. In a cluster, all members but `own` are in the Raft log too.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, OpenOptions};
@@ -14,8 +14,9 @@ use tidewire_log::files::{OsFiles, sync_parent};
 
 use crate::alert_state::ActiveAlert;
 use crate::error::AlertError;
-use crate::evaluator::WatchedSeries;
+use crate::evaluator::{RuleReport, WatchedSeries};
 use crate::notification::Notification;
+use crate::rules::LabelMatcher;
 
 /// The contents of the state file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -27,6 +28,9 @@ pub(crate) struct SavedAlertState {
     /// The keys of the receivers that know these alerts. Earlier releases did not list them.
     #[serde(default)]
     pub receivers: Option<Vec<String>>,
+    /// The `match` that each of them has had, by its key.
+    #[serde(default)]
+    pub matchers: BTreeMap<String, LabelMatcher>,
     /// The series of each rule.
     #[serde(default)]
     pub series: BTreeMap<String, WatchedSeries>,
@@ -36,6 +40,29 @@ pub(crate) struct SavedAlertState {
     /// The alerts that have fired or ended lately, the newest first.
     #[serde(default)]
     pub history: VecDeque<Notification>,
+    /// Another group of the cluster has notified the receivers of these alerts.
+    #[serde(default)]
+    pub is_sent_by_others: bool,
+    #[serde(default)]
+    pub report: LeaderReport,
+    #[serde(default)]
+    pub own: OwnAlerts,
+}
+
+/// What a leader tells its followers, so that each of them shows the same troubles.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct LeaderReport {
+    /// The rules that it evaluates, by their names.
+    pub rules: BTreeMap<String, RuleReport>,
+    /// Why deliveries fail, by each receiver's key.
+    pub receivers: BTreeMap<String, String>,
+}
+
+/// What a recorder sends whether it leads or not: tests, and that it has no leader.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct OwnAlerts {
+    pub alerts: Vec<ActiveAlert>,
+    pub waiting: BTreeMap<String, Vec<Notification>>,
 }
 
 pub(crate) struct StateFile {

@@ -18,7 +18,7 @@ pub struct Status {
     pub pending: usize,
     /// Alerts that fire.
     pub firing: usize,
-    /// Rules that cannot be evaluated, each with the reason.
+    /// Rules that cannot be evaluated or cannot fire, each with the reason.
     pub failing: Vec<(String, String)>,
     /// Samples written to the bus.
     pub written: u64,
@@ -34,7 +34,7 @@ pub struct ReceiverStatus {
     pub to: String,
     /// Notifications not delivered yet.
     pub waiting: usize,
-    /// Notifications dropped, because the receiver rejected them or the queue was full.
+    /// Notifications that a full queue has dropped because later ones outdate them.
     pub dropped: u64,
     /// Why delivery currently fails.
     pub trouble: Option<String>,

@@ -21,12 +21,14 @@ use crate::rules::{MissingPolicy, QueryLanguage, Rule};
 const MAX_CHART_FIELDS: usize = 4;
 
 /// Fields of these types hold measured values.
-const SIGNAL_KINDS: [&str; 4] = ["float", "decimal", "integer", "boolean"];
+pub(crate) const SIGNAL_KINDS: [&str; 4] = ["float", "decimal", "integer", "boolean"];
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Subject {
     /// The name of the table in the recording.
-    table: String,
+    pub table: String,
+    /// The time of the table's latest row, a few seconds ago.
+    pub last_time: Option<i64>,
     /// The table as the query's FROM clause has it.
     from: String,
     /// The numbers and flags that the rule looks at.
@@ -40,11 +42,13 @@ pub(crate) struct Subject {
     /// The tags for which the query demands one value.
     fixed_tags: Labels,
     /// The query's conditions on time and series, without those on values.
-    scope: Vec<String>,
+    pub scope: Vec<String>,
     /// The query reads only recent rows, so a series that stops drops out of it.
     pub has_window: bool,
     /// The query counts or sums, so its values fall before a series that stops has dropped out.
     pub accumulates: bool,
+    /// The query leaves out rows by their measured values, so a series that recovers drops out of it.
+    pub filters_signals: bool,
     /// Whether a series that stops is a fault.
     pub expects_reports: bool,
 }
@@ -70,6 +74,7 @@ impl Subject {
         let schema = &table.schema;
         let mut subject = Self {
             table: schema.name.clone(),
+            last_time: schema.times.map(|(_, last)| last),
             from: outline.from.clone(),
             accumulates: outline.accumulates,
             series: series_columns(rule, outline, schema, result),
@@ -90,6 +95,9 @@ impl Subject {
                 subject.signals.push(field.name.clone());
             }
         }
+        let mut tested = outline.conditions.iter().flat_map(|condition| &condition.columns);
+        let main_signal = subject.signals.first().map(String::as_str);
+        subject.filters_signals = tested.any(|name| column_of(schema, name) == main_signal);
         let reads_list = fields.iter().any(|field| field.kind == "list");
 
         // An import without `--tag` makes events of the readings of several machines.
@@ -256,7 +264,7 @@ fn read_fields<'a>(
         .collect()
 }
 
-fn is_tag(schema: &TableSchema, column: &str) -> bool {
+pub(crate) fn is_tag(schema: &TableSchema, column: &str) -> bool {
     schema.tags.iter().any(|tag| tag == column)
 }
 
@@ -268,7 +276,7 @@ fn quoted(name: &str, language: QueryLanguage) -> String {
 }
 
 /// The column that a query means by a name, which may differ in case or have its table in front.
-fn column_of<'a>(schema: &'a TableSchema, name: &str) -> Option<&'a str> {
+pub(crate) fn column_of<'a>(schema: &'a TableSchema, name: &str) -> Option<&'a str> {
     let fields = schema.fields.iter().map(|field| &field.name);
     let mut columns = schema.tags.iter().chain(fields).map(String::as_str).chain(["time"]);
     if let Some(exact) = columns.clone().find(|column| *column == name) {

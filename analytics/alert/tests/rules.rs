@@ -239,3 +239,62 @@ fn an_invalid_receiver_does_not_reveal_the_environment() {
         assert!(message.contains("`host/${env:PATH}` is not"), "{message}");
     }
 }
+
+#[test]
+fn a_mistake_among_the_receivers_reveals_no_secret() {
+    let good = "\
+send:
+  email:
+    to: shift@example.com
+    from: mill@example.com
+    smtp: smtp://127.0.0.1:2525
+    user: mill
+    password: hush-41
+  slack: https://chat.example/services/hush-42
+  teams: {url: 'https://chat.example/?sig=hush-43', headers: {X-Key: hush-44}}
+";
+    // Whichever character is missing or doubled, the place is shown and the secrets are not.
+    for (offset, character) in good.char_indices() {
+        let (before, after) = (&good[..offset], &good[offset + 1..]);
+        for text in [format!("{before}{after}"), format!("{before}{character}{character}{after}")] {
+            let Err(error) = Rules::parse("r.yaml", &text) else { continue };
+            let error = error.to_string();
+            assert!(error.starts_with("r.yaml:") && !error.contains("hush-"), "{error}");
+        }
+    }
+    assert!(!format!("{:?}", Rules::parse("r.yaml", good).unwrap()).contains("hush-"));
+}
+
+#[test]
+fn mistakes_in_routing_and_recovery_have_a_remedy() {
+    let mail = "to: a@example.com, from: b@example.com, smtp: host";
+    for (send, expected) in [
+        ("{zone: Europe/Olso}".to_owned(), "no such time zone"),
+        (
+            "{slack: {url: 'http://h', match: {severity: []}}}".to_owned(),
+            "no alert can match `severity`",
+        ),
+        (
+            format!("{{email: {{{mail}, oauth: {{token_url: 'https://h', client_id: a}}}}}}"),
+            "no `client_secret`",
+        ),
+        (
+            format!(
+                "{{email: {{{mail}, oauth: {{token_url: 'http://h', client_id: a, client_secret: b}}}}}}"
+            ),
+            "unencrypted",
+        ),
+    ] {
+        let message = problem_of_receivers(&send);
+        assert!(message.contains(expected), "{send}: {message}");
+    }
+    for (keys, expected) in [
+        ("resolve_when: n < 1", "`resolve_when` needs `when`"),
+        ("when: n > 2, resolve_when: m < 1", "there is no `m`"),
+        ("remind_every: 0s", "`remind_every` is zero"),
+        ("repeat_interval: 4h", "it is called `remind_every` here"),
+    ] {
+        let message = only_problem(&format!("alerts: {{hot: {{query: SELECT 1 AS n, {keys}}}}}"));
+        assert!(message.contains(expected), "{keys}: {message}");
+    }
+}

@@ -13,10 +13,12 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use jiff::tz::TimeZone;
 use tidewire_text::duration::saturating_nanos;
 
+use super::reading::{Listing, Reading};
 use super::{RuleProgress, WatchedSeries};
-use crate::alert::{Labels, NAME_LABEL, RULE_LABEL, SUMMARY};
+use crate::alert::{Labels, NAME_LABEL, RULE_LABEL, SUMMARY, fingerprint, local_time};
 use crate::alert_state::{ActiveAlerts, AlertOrigin, AlertTiming};
 use crate::anomalies;
 use crate::error::EvaluationError;
@@ -32,22 +34,24 @@ use crate::subject::Subject;
 /// The name of the alert that reports a series which has stopped.
 const NO_DATA_ALERT: &str = "NoData";
 
-/// The name of the alert that reports a failing rule.
+/// The name of the alert that reports a rule which fails, or which may miss what it should find.
 const FAILURE_ALERT: &str = "RuleError";
 
 /// A rule that fails for this long raises an alert. A table may not exist until its first row.
 const FAILURE_PENDING_PERIOD: Duration = Duration::from_secs(60);
 
 /// The subjects whose series should keep reporting, by the query that lists those series.
-type WatchedSubjects = BTreeMap<String, Subject>;
+pub(super) type WatchedSubjects = BTreeMap<String, Subject>;
 
 /// The parts of the evaluator that one rule works on.
 pub(super) struct Evaluation<'a> {
     pub rule: &'a Rule,
     pub now: i64,
+    pub zone: &'a TimeZone,
     pub progress: &'a mut RuleProgress,
     /// The series that the rule has seen, by the query that lists them.
     pub watched: &'a mut WatchedSeries,
+    pub series_changes: &'a mut u64,
     pub alerts: &'a mut ActiveAlerts,
     pub recording: &'a mut Recording,
     /// The alerts that fire or end are appended here.
@@ -72,52 +76,63 @@ impl Evaluation<'_> {
         language: QueryLanguage,
         text: &str,
     ) -> Result<Vec<Finding>, EvaluationError> {
-        let result = self.recording.execute(language, text)?;
+        let (reading, subjects) = self.read(language, text)?;
+        let result = &reading.result;
         if !result.notes.is_empty() {
             self.warn_once("has a query with a note", &result.notes.join("; "));
         }
-        self.progress.notes.clone_from(&result.notes);
-        let mut found = self.find(&result)?;
+        self.progress.report.notes.clone_from(&result.notes);
+        let mut found = self.find(result)?;
 
-        self.update_subjects(&result);
-        let subjects = self.subjects_to_watch(language);
         self.forget_other_queries(&subjects);
-        // IMPORTANT: these queries run after the rule's own. A series that has left its window by
-        // then is missing here, too.
         for (query, subject) in &subjects {
-            self.update_reporters(language, query, subject);
+            self.update_reporters(query, subject, &reading.listings[query]);
         }
         self.report_stopped(&subjects);
 
+        // This takes a pass over all rows, and is seldom needed.
+        let rule = self.rule;
+        let evidence = LazyCell::new(|| evidence(rule, result));
+        let evidence_for =
+            |labels: &Labels| evidence.get(labels).copied().unwrap_or(Evidence::Absent);
+        let found_ahead = self.find_ahead(&reading, &subjects, &found, evidence_for)?;
+        found.extend(found_ahead);
+        let query = fingerprint(&Labels::from([("query".to_owned(), text.to_owned())]));
         for finding in &mut found {
             finding.met_at = self.now;
+            finding.query = Some(query.clone());
             finding.place = self.place_of(finding, &subjects);
         }
-        let mut held = self.held_alerts(&subjects, &result, &found);
+
+        let sees_values = !found.is_empty() || has_values(result);
+        self.set_warning(self.blindness(&reading, &subjects, sees_values));
+        let mut held = self.held_alerts(&query, &subjects, &reading, &found, evidence_for);
         held.append(&mut found);
         Ok(held)
     }
 
-    /// Matches what the query reads with the current tables. A table that cannot be found now keeps
-    /// its former subject.
-    fn update_subjects(&mut self, result: &ResultSet) {
-        for (index, written) in self.rule.outlines.iter().enumerate() {
-            for outline in self.recording.expand(written) {
-                if let Some(table) = self.recording.table(&outline.table) {
-                    let subject = Subject::new(self.rule, &outline, &table, result);
-                    self.progress.subjects.insert((index, outline.table), subject);
-                }
-            }
-        }
-    }
-
-    fn subjects_to_watch(&self, language: QueryLanguage) -> WatchedSubjects {
-        let subjects = self.progress.subjects.values();
-        // Beside a table whose recent rows are read, one that is read whole holds names or limits.
-        let has_window = subjects.clone().any(|subject| subject.has_window);
-        let watched =
-            subjects.filter(|subject| subject.expects_reports && subject.has_window == has_window);
-        watched.map(|subject| (subject.reports_query(language), subject.clone())).collect()
+    /// The findings of the series that have only rows from the future. A hot machine is worth an
+    /// alert even if its clock is wrong.
+    fn find_ahead(
+        &mut self,
+        reading: &Reading,
+        subjects: &WatchedSubjects,
+        found: &[Finding],
+        evidence_for: impl Fn(&Labels) -> Evidence,
+    ) -> Result<Vec<Finding>, EvaluationError> {
+        let Some(with_future) = &reading.with_future else { return Ok(Vec::new()) };
+        let met: BTreeSet<&Labels> = found.iter().map(|finding| &finding.labels).collect();
+        let has_present_rows = |labels: &Labels| {
+            let is_listed = |(query, subject): (&String, &Subject)| {
+                reading.lists(query, &subject.series_of(labels))
+            };
+            met.contains(labels)
+                || evidence_for(labels) == Evidence::Healthy
+                || subjects.iter().any(is_listed)
+        };
+        let mut ahead = self.find(&with_future.result)?;
+        ahead.retain(|finding| !has_present_rows(&finding.labels));
+        Ok(ahead)
     }
 
     /// Of several tables, an alert's chart shows one that has its series, or else the first.
@@ -150,37 +165,83 @@ impl Evaluation<'_> {
     }
 
     /// The firing alerts that are not among `found`, although nothing says that their series have
-    /// recovered.
+    /// recovered. Those of the others that end without such a sign are marked as lost.
     fn held_alerts(
-        &self,
+        &mut self,
+        query: &str,
         subjects: &WatchedSubjects,
-        result: &ResultSet,
+        reading: &Reading,
         found: &[Finding],
+        evidence_for: impl Fn(&Labels) -> Evidence,
     ) -> Vec<Finding> {
         let origin = AlertOrigin::of(&self.rule.name);
         let met: BTreeSet<&Labels> = found.iter().map(|finding| &finding.labels).collect();
-        // This takes a pass over all rows, and is needed only if an alert was missed.
-        let evidence = LazyCell::new(|| evidence(self.rule, result));
+        let is_incomplete =
+            reading.result.lacks.is_some() || self.unknown_series(reading).is_some();
+        let new: Vec<&Finding> =
+            found.iter().filter(|finding| !self.alerts.contains(&finding.labels)).collect();
 
-        let mut held = Vec::new();
+        let (mut held, mut lost) = (Vec::new(), Vec::new());
         for finding in self.alerts.firing_of(&origin).filter(|alert| !met.contains(&alert.labels)) {
             let missed = MissedAlert {
                 finding,
                 missed_at: finding.missed_at.unwrap_or(self.now),
-                evidence: evidence.get(&finding.labels).copied().unwrap_or(Evidence::Absent),
+                evidence: evidence_for(&finding.labels),
             };
-            let is_held = subjects
+            let is_quiet = subjects
                 .iter()
                 .any(|(query, subject)| missed.is_held_by(subject, &self.watched[query]));
-            if is_held {
+            if is_quiet || (is_incomplete && missed.evidence != Evidence::Healthy) {
                 held.push(Finding { missed_at: Some(missed.missed_at), ..finding.clone() });
+            } else if let Some(reason) = self.doubt(&missed, query, subjects, &new) {
+                lost.push((finding.labels.clone(), reason));
             }
+        }
+        for (labels, reason) in lost {
+            self.alerts.mark_lost(&labels, reason);
         }
         held
     }
 
+    /// Why the end of an alert is no recovery, if it is none. `new` has the findings that begin an alert.
+    fn doubt(
+        &self,
+        missed: &MissedAlert<'_>,
+        query: &str,
+        subjects: &WatchedSubjects,
+        new: &[&Finding],
+    ) -> Option<&'static str> {
+        let finding = missed.finding;
+        if missed.evidence == Evidence::Healthy {
+            return None;
+        }
+        if finding.query.as_ref().is_some_and(|earlier| earlier != query) {
+            return Some("Its rule was changed.");
+        }
+        if new.iter().any(|new| new.place == finding.place) {
+            return Some("It goes on with other labels.");
+        }
+        // To a rule that watches no series, the absence of values is the end of the matter.
+        if subjects.is_empty() {
+            return None;
+        }
+        if missed.evidence == Evidence::Null {
+            return Some("Its condition has no value to test any more.");
+        }
+
+        // Where only `when` tests the values, a series that has recovered still has its row. A result
+        // without labels has no row of the series in any case.
+        let shows_healthy_rows = |subject: &Subject| {
+            subject.labels_name_series() && !subject.filters_signals && !subject.accumulates
+        };
+        let has_own_row = finding.labels.len() > self.rule.labels.len() + 1;
+        let expects_row =
+            self.rule.when.is_some() && has_own_row && subjects.values().all(shows_healthy_rows);
+        expects_row.then_some("Its query no longer returns its row.")
+    }
+
     fn find(&mut self, result: &ResultSet) -> Result<Vec<Finding>, EvaluationError> {
-        let found = find(self.rule, result)?;
+        let found = find(self.rule, result, |labels| self.alerts.is_firing(labels))?;
         if !found.is_empty()
             && let Some(name) = undefined_placeholder(self.rule, result)
         {
@@ -197,6 +258,7 @@ impl Evaluation<'_> {
         let mut stopped = Vec::new();
         let obsolete = self.watched.extract_if(.., |query, _| !subjects.contains_key(query));
         for (_, reporters) in obsolete {
+            *self.series_changes += 1;
             stopped.extend(reporters.stopped().map(|(series, _)| series.clone()));
         }
         self.withdraw(&stopped, "Its rule was changed.");
@@ -213,25 +275,19 @@ impl Evaluation<'_> {
         self.alerts.withdraw(should_end, reason, self.now, self.out);
     }
 
-    /// Runs the query that lists a subject's series, and notes which of them still report.
-    fn update_reporters(&mut self, language: QueryLanguage, query: &str, subject: &Subject) {
+    /// Notes which series of a subject still report.
+    fn update_reporters(&mut self, query: &str, subject: &Subject, listing: &Listing) {
         let reporters = self.watched.entry(query.to_owned()).or_default();
-        let result = match self.recording.execute(language, query) {
-            Ok(result) => result,
+        let reports = match listing {
+            Ok(reports) => reports.clone(),
             Err(_) if self.recording.is_closing() => return,
-            Err(error) => {
-                self.warn_once("cannot tell whether its series still report", &error.to_string());
-                return;
-            }
+            Err(why) => return self.warn_once("cannot tell whether its series still report", why),
         };
 
-        let count_before = reporters.count();
-        let given_up = reporters.update(subject.reports(&result), subject.has_window, self.now);
+        let digest_before = reporters.digest();
+        let given_up = reporters.update(reports, subject.has_window, self.now);
         let replaced = reporters.retire_replaced(|series| subject.machine_of(series));
-        if reporters.count() != count_before || !replaced.is_empty() {
-            // The state file holds the series too.
-            self.alerts.changes += 1;
-        }
+        *self.series_changes += u64::from(reporters.digest() != digest_before);
         self.withdraw(&replaced, "Its machine now reports as another series.");
         self.withdraw(
             &given_up,
@@ -245,9 +301,9 @@ impl Evaluation<'_> {
         for (query, subject) in subjects {
             // One more than the limit is enough to show that it is exceeded.
             let stopped = self.watched[query].stopped().take(MAX_ALERTS_PER_RULE + 1);
-            findings.extend(
-                stopped.map(|(series, reporter)| no_data(self.rule, subject, series, reporter)),
-            );
+            findings.extend(stopped.map(|(series, reporter)| {
+                no_data(self.rule, subject, series, reporter, self.zone)
+            }));
         }
         if findings.len() > MAX_ALERTS_PER_RULE {
             findings.truncate(MAX_ALERTS_PER_RULE);
@@ -282,19 +338,33 @@ impl Evaluation<'_> {
         }
     }
 
+    fn set_warning(&mut self, warning: Option<String>) {
+        if let (None, Some(why)) = (&self.progress.report.warning, &warning) {
+            tracing::warn!("the alert {} cannot be relied on: {why}", self.rule.name);
+        }
+        self.progress.report.warning = warning;
+    }
+
     /// Logs each change of the rule's error, and raises or resolves its `RuleError`.
     fn report_failure(&mut self, error: Option<String>) {
-        let rule = self.rule;
-        let summary =
-            error.as_ref().map(|why| format!("the alert {} cannot be evaluated: {why}", rule.name));
-        if self.progress.error != error {
-            match &summary {
-                Some(summary) => tracing::warn!("{summary}"),
-                None => tracing::warn!("the alert {} is being evaluated again", rule.name),
+        let (rule, report) = (self.rule, &mut self.progress.report);
+        let name = &rule.name;
+        let failure =
+            error.as_ref().map(|why| format!("the alert {name} cannot be evaluated: {why}"));
+        if report.error != error {
+            match &failure {
+                Some(failure) => tracing::warn!("{failure}"),
+                None => tracing::warn!("the alert {name} is being evaluated again"),
             }
         }
-        self.progress.error = error;
+        report.error = error;
+        if failure.is_some() {
+            report.warning = None;
+        }
 
+        let warning = report.warning.as_ref();
+        let summary =
+            failure.or(warning.map(|why| format!("the alert {name} cannot be relied on: {why}")));
         let findings = match summary {
             Some(summary) => vec![about_rule(rule, FAILURE_ALERT, &Labels::new(), summary)],
             None => Vec::new(),
@@ -314,6 +384,11 @@ impl Evaluation<'_> {
     }
 }
 
+/// Whether a result has a number. An aggregate of no rows is null, or a count of zero.
+fn has_values(result: &ResultSet) -> bool {
+    result.rows.iter().flatten().any(|value| value.as_f64().is_some_and(|number| number != 0.0))
+}
+
 /// Whether no label of the finding contradicts the series. A finding need not have all its labels.
 fn may_be_about(finding: &Finding, series: &Labels) -> bool {
     series.iter().all(|(name, value)| finding.labels.get(name).is_none_or(|label| label == value))
@@ -328,13 +403,18 @@ fn about_rule(rule: &Rule, name: &str, series: &Labels, summary: String) -> Find
     Finding { labels, annotations: [(SUMMARY.to_owned(), summary)].into(), ..Finding::default() }
 }
 
-fn no_data(rule: &Rule, subject: &Subject, series: &Labels, reporter: &Reporter) -> Finding {
+fn no_data(
+    rule: &Rule,
+    subject: &Subject,
+    series: &Labels,
+    reporter: &Reporter,
+    zone: &TimeZone,
+) -> Finding {
     let place = subject.place_of(series);
     let signal = place.fields.first().map_or("rows", String::as_str);
-    let summary = format!(
-        "{} has stopped reporting {signal}; its last row is from {}",
-        place.name(),
-        reporter.latest_row
-    );
+    let latest = &reporter.latest_row;
+    let latest = latest.parse().map_or_else(|_| latest.clone(), |time| local_time(time, zone));
+    let summary =
+        format!("{} has stopped reporting {signal}; its last row is from {latest}", place.name());
     Finding { place, ..about_rule(rule, NO_DATA_ALERT, series, summary) }
 }

@@ -5,14 +5,20 @@
 //! work. Methods append the alerts that fire or end to `out`. Times are in ns since the Unix epoch.
 
 mod evaluation;
+mod reading;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use jiff::tz::TimeZone;
+use serde::{Deserialize, Serialize};
 use tidewire_text::duration::saturating_nanos;
 
 use crate::alert_state::{ActiveAlert, ActiveAlerts};
+use crate::anomalies::AnomalyNews;
+use crate::error::EvaluationError;
+use crate::find::{Finding, find};
 use crate::notification::Notification;
 use crate::recording::Recording;
 use crate::reporting::Reporters;
@@ -30,7 +36,11 @@ pub(crate) struct Evaluator {
     pub alert_state: ActiveAlerts,
     /// The series that each rule has seen, by its name. They show when a series stops reporting.
     pub watched: BTreeMap<String, WatchedSeries>,
+    /// This is incremented whenever `watched` has changed in a way that is worth saving.
+    pub series_changes: u64,
     recording: Recording,
+    /// The zone of the times in texts.
+    zone: TimeZone,
     /// Each rule has one entry, at its own index.
     progress: Vec<RuleProgress>,
     /// The open anomalies of each topic.
@@ -48,43 +58,60 @@ struct RuleProgress {
     /// What the rule watches in each table, as last determined. The key is an index into the rule's
     /// `outlines`, and the table's name.
     subjects: BTreeMap<(usize, String), Subject>,
-    /// Why the rule cannot be evaluated.
-    error: Option<String>,
-    /// The notes of the latest result of its query.
-    notes: Vec<String>,
+    report: RuleReport,
     /// The warnings that have been logged, so that each is logged once.
     warned: BTreeSet<&'static str>,
+}
+
+/// How the latest evaluation of a rule has gone.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RuleReport {
+    /// Why the rule cannot be evaluated.
+    pub error: Option<String>,
+    /// Why the rule may miss what it is meant to find.
+    pub warning: Option<String>,
+    /// The notes of its query's result.
+    pub notes: Vec<String>,
 }
 
 impl Evaluator {
     pub fn new(rules: Arc<Rules>, recording: Recording) -> Self {
         Self {
             progress: vec![RuleProgress::default(); rules.rules.len()],
+            zone: rules.send.zone(),
             rules,
             alert_state: ActiveAlerts::default(),
             watched: BTreeMap::new(),
+            series_changes: 0,
             recording,
             anomalies: BTreeMap::new(),
         }
     }
 
-    /// Takes over alerts and series, as far as their rules still exist.
+    /// Replaces all alerts and series by saved ones. Each rule is then due.
     pub fn restore(
         &mut self,
         alerts: Vec<ActiveAlert>,
         watched: BTreeMap<String, WatchedSeries>,
         now: i64,
-        out: &mut Vec<Notification>,
     ) {
+        self.alert_state.restore(alerts, now);
+        self.watched = watched;
+        self.progress.fill(RuleProgress::default());
+    }
+
+    /// Withdraws the alerts of the rules that no longer exist, and forgets their series.
+    pub fn forget_removed_rules(&mut self, now: i64, out: &mut Vec<Notification>) {
         let names: BTreeSet<&str> = self.rules.names().collect();
-        self.alert_state.restore(alerts, |name| names.contains(name), now, out);
-        self.watched.extend(watched);
-        self.watched.retain(|name, _| names.contains(name.as_str()));
+        let reason = "Its rule was removed.";
+        self.alert_state.withdraw(|origin, _| !names.contains(&*origin.rule), reason, now, out);
+        let removed = self.watched.extract_if(.., |name, _| !names.contains(name.as_str()));
+        self.series_changes += removed.count() as u64;
     }
 
     /// Replaces the rules. Those that are new or changed are due at once. The others keep their
     /// schedule.
-    pub fn set_rules(&mut self, rules: Arc<Rules>, now: i64, out: &mut Vec<Notification>) {
+    pub fn set_rules(&mut self, rules: Arc<Rules>) {
         let progress = rules.rules.iter().map(|rule| {
             let unchanged = self.rules.rules.iter().position(|known| known == rule);
             unchanged.map(|index| self.progress[index].clone()).unwrap_or_default()
@@ -93,9 +120,6 @@ impl Evaluator {
         self.anomalies
             .retain(|topic, _| rules.rules.iter().any(|rule| rule.topic() == Some(topic)));
         self.rules = rules;
-
-        // This restores nothing, but drops the alerts and series of the rules that are gone.
-        self.restore(Vec::new(), BTreeMap::new(), now, out);
     }
 
     /// Evaluates the rules that are due at `now`, and appends alerts that fire or resolve to `out`.
@@ -118,40 +142,82 @@ impl Evaluator {
         has_evaluated
     }
 
-    /// Evaluates the rules on a topic with its open anomalies at `now`.
+    /// Evaluates the rules on a topic with each state of its open anomalies.
     pub fn evaluate_topic(
         &mut self,
         topic: &str,
-        open: &ResultSet,
+        news: AnomalyNews,
         now: i64,
         out: &mut Vec<Notification>,
     ) {
-        self.anomalies.insert(topic.to_owned(), open.clone());
-        for (index, rule) in self.rules.clone().rules.iter().enumerate() {
-            if rule.topic() == Some(topic) {
+        let rules = self.rules.clone();
+        let on_topic =
+            || rules.rules.iter().enumerate().filter(|(_, rule)| rule.topic() == Some(topic));
+        let mut states = news.states.into_iter().peekable();
+        while let Some(open) = states.next() {
+            self.set_anomalies(topic, open);
+            for (index, rule) in on_topic() {
+                // The orphans have left the last state.
+                if states.peek().is_none() {
+                    self.mark_orphans(rule, &news.orphans);
+                }
                 self.evaluate(index, rule, now, out);
             }
         }
     }
 
-    /// Each rule that cannot be evaluated, and why.
-    pub fn failures(&self) -> impl Iterator<Item = (&str, &str)> {
-        let rules = self.rules.rules.iter().zip(&self.progress);
-        rules.filter_map(|(rule, progress)| Some((rule.name.as_str(), progress.error.as_deref()?)))
+    pub fn set_anomalies(&mut self, topic: &str, open: ResultSet) {
+        self.anomalies.insert(topic.to_owned(), open);
     }
 
-    /// Each rule, and the notes of its latest result.
-    pub fn notes(&self) -> impl Iterator<Item = (&str, &[String])> {
-        let rules = self.rules.rules.iter().zip(&self.progress);
-        rules.map(|(rule, progress)| (rule.name.as_str(), progress.notes.as_slice()))
+    fn mark_orphans(&mut self, rule: &Rule, orphans: &ResultSet) {
+        for finding in find(rule, orphans, |_| false).unwrap_or_default() {
+            self.alert_state.mark_lost(&finding.labels, "Its detector has left the bus.");
+        }
     }
 
-    fn evaluate(&mut self, index: usize, rule: &Rule, now: i64, out: &mut Vec<Notification>) {
+    /// The reminders that are due.
+    pub fn reminders(&mut self, now: i64) -> Vec<Notification> {
+        let mut reminders = Vec::new();
+        for rule in &self.rules.rules {
+            if let Some(interval) = rule.remind_every {
+                reminders.extend(self.alert_state.remind(
+                    &rule.name,
+                    saturating_nanos(interval),
+                    now,
+                ));
+            }
+        }
+        reminders
+    }
+
+    /// The report of each rule, by its name.
+    pub fn reports(&self) -> BTreeMap<String, RuleReport> {
+        let rules = self.rules.rules.iter().zip(&self.progress);
+        rules.map(|(rule, progress)| (rule.name.clone(), progress.report.clone())).collect()
+    }
+
+    /// What the rule at this index finds now. Its alerts stay as they are.
+    pub fn findings(&mut self, index: usize, now: i64) -> Result<Vec<Finding>, EvaluationError> {
+        let rules = self.rules.clone();
+        let mut ignored = Vec::new();
+        self.begin(index, &rules.rules[index], now, &mut ignored).1
+    }
+
+    fn begin<'a>(
+        &'a mut self,
+        index: usize,
+        rule: &'a Rule,
+        now: i64,
+        out: &'a mut Vec<Notification>,
+    ) -> (Evaluation<'a>, Result<Vec<Finding>, EvaluationError>) {
         let mut evaluation = Evaluation {
             rule,
             now,
+            zone: &self.zone,
             progress: &mut self.progress[index],
             watched: self.watched.entry(rule.name.clone()).or_default(),
+            series_changes: &mut self.series_changes,
             alerts: &mut self.alert_state,
             recording: &mut self.recording,
             out,
@@ -162,7 +228,11 @@ impl Evaluator {
             }
             RuleSource::Query { language, text } => evaluation.query(*language, text),
         };
+        (evaluation, found)
+    }
 
+    fn evaluate(&mut self, index: usize, rule: &Rule, now: i64, out: &mut Vec<Notification>) {
+        let (evaluation, found) = self.begin(index, rule, now, out);
         // A query that the server's stop has cut short is no failure of its rule.
         if !evaluation.recording.is_closing() {
             evaluation.finish(found);
@@ -198,7 +268,13 @@ mod tests {
             evaluator.evaluate_due(second * SECOND, &mut out);
         }
         assert!(out.is_empty(), "{out:?}");
-        assert!(evaluator.failures().next().unwrap().1.contains("no topic or table \"nothing\""));
+        assert!(
+            evaluator.reports()["hot"]
+                .error
+                .as_ref()
+                .unwrap()
+                .contains("no topic or table \"nothing\"")
+        );
         for second in [60, 70, 80] {
             evaluator.evaluate_due(second * SECOND, &mut out);
         }
@@ -225,6 +301,6 @@ mod tests {
         evaluator.rules = none.into();
         evaluator.evaluate_due(3 * SECOND, &mut out);
         assert_eq!(states(&out), ["hot firing", "hot resolved"]);
-        assert_eq!(evaluator.failures().count(), 0);
+        assert_eq!(evaluator.reports()["hot"], RuleReport::default());
     }
 }

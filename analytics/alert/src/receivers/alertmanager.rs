@@ -79,6 +79,11 @@ impl ResendQueue {
         }
     }
 
+    /// Stops resending the firing alerts, which is another recorder's task now.
+    pub fn forget_firing(&mut self) {
+        self.alerts.retain(|_, scheduled| !scheduled.alert.fires());
+    }
+
     fn encode(&self, alert: &Notification, until: i64) -> Value {
         let chart_url = alert.chart_url(&self.dashboard);
         if self.needs_classic_names {

@@ -1,6 +1,8 @@
 //! The words of a notification for people, which e-mail, Slack and Teams share.
 
-use crate::alert::{NAME_LABEL, SUMMARY, timestamp};
+use jiff::tz::TimeZone;
+
+use crate::alert::{NAME_LABEL, SUMMARY, local_time, timestamp};
 use crate::notification::{Notification, alerts_url};
 
 /// A title names this many machines, and counts the others.
@@ -12,6 +14,14 @@ const MAX_TITLE_BYTES: usize = 150;
 /// With these limits one alert fits into a block of Slack, and into a card of Teams.
 const MAX_TEXT_BYTES: usize = 1200;
 const MAX_URL_BYTES: usize = 2000;
+
+/// What the messages to all receivers share.
+#[derive(Clone)]
+pub(super) struct MessageContext {
+    /// The address that links start with.
+    pub dashboard: String,
+    pub zone: TimeZone,
+}
 
 /// A message about alerts of one rule that have fired or ended together.
 pub(super) struct Message {
@@ -34,14 +44,14 @@ pub(super) struct MessageItem {
 
 impl Message {
     /// There must be at least one alert. `dropped` counts the earlier ones that were lost.
-    pub fn new(alerts: &[&Notification], dropped: u64, dashboard: &str) -> Self {
+    pub fn new(alerts: &[&Notification], dropped: u64, context: &MessageContext) -> Self {
         Self {
             title: shortened(title(alerts), MAX_TITLE_BYTES),
             is_firing: alerts[0].fires(),
-            items: alerts.iter().map(|alert| MessageItem::new(alert, dashboard)).collect(),
+            items: alerts.iter().map(|alert| MessageItem::new(alert, context)).collect(),
             warning: (dropped > 0)
                 .then(|| format!("Earlier notifications that could not be delivered: {dropped}.")),
-            alerts_url: alerts_url(dashboard),
+            alerts_url: alerts_url(&context.dashboard),
         }
     }
 }
@@ -52,6 +62,7 @@ fn title(alerts: &[&Notification]) -> String {
     let state = match (&first.withdrawn, first.ends) {
         (Some(_), _) => "Withdrawn",
         (None, Some(_)) => "Resolved",
+        (None, None) if first.is_reminder => "Still firing",
         (None, None) => "Firing",
     };
     let mut title = format!("[{state}] {}", first.rule());
@@ -72,14 +83,15 @@ fn title(alerts: &[&Notification]) -> String {
 }
 
 impl MessageItem {
-    fn new(alert: &Notification, dashboard: &str) -> Self {
+    fn new(alert: &Notification, context: &MessageContext) -> Self {
+        let MessageContext { dashboard, zone } = context;
         let mut chart_url = alert.chart_url(dashboard);
         if chart_url.len() > MAX_URL_BYTES {
             chart_url = alerts_url(dashboard);
         }
         Self {
             text: shortened(item_text(alert), MAX_TEXT_BYTES),
-            details: shortened(item_details(alert), MAX_TEXT_BYTES),
+            details: shortened(item_details(alert, zone), MAX_TEXT_BYTES),
             chart_url,
         }
     }
@@ -101,10 +113,11 @@ fn item_text(alert: &Notification) -> String {
     format!("{ending} The alert was: {text}")
 }
 
-fn item_details(alert: &Notification) -> String {
+fn item_details(alert: &Notification, zone: &TimeZone) -> String {
+    let time = |ns| local_time(timestamp(ns), zone);
     let mut details = match alert.ends {
-        Some(ends) => format!("From {} to {}", utc_text(alert.starts), utc_text(ends)),
-        None => format!("Since {}", utc_text(alert.starts)),
+        Some(ends) => format!("From {} to {}", time(alert.starts), time(ends)),
+        None => format!("Since {}", time(alert.starts)),
     };
     for (name, value) in alert.labels.iter().chain(&alert.annotations) {
         // The title and the text already have these two.
@@ -113,10 +126,6 @@ fn item_details(alert: &Notification) -> String {
         }
     }
     details
-}
-
-fn utc_text(ns: i64) -> String {
-    timestamp(ns).strftime("%F %T UTC").to_string()
 }
 
 fn shortened(mut text: String, max_bytes: usize) -> String {

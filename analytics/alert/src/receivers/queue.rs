@@ -1,39 +1,63 @@
 //! The *changes*, alerts that have fired or ended, that wait for one receiver.
 //!
-//! The receiver's sender thread takes them in order, a batch for each request. A batch stays in the
-//! queue until it is accepted or rejected for good, so a retry or a restart finds it there.
+//! The receiver's sender thread takes them in order, a batch for each request. A change stays in the
+//! queue until the receiver has accepted it, or until a later change of its alert has outdated it.
+//! Changes that the receiver has rejected are set aside and tried again, so that one message which
+//! it will never take does not hold up the others. The changes of one alert keep their order.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use super::message::Message;
-use super::sender::Outbox;
+use super::message::{Message, MessageContext};
+use super::sender::{LeadCheck, Outbox, Pauses};
 use super::{email, slack, teams, webhook};
 use crate::alert::Labels;
 use crate::notification::Notification;
 
-/// When the queue is full, the oldest alerts are dropped.
+/// Beyond this length, the oldest changes that are outdated are dropped.
 const MAX_QUEUED_ALERTS: usize = 1_000;
 
 const MAX_BATCH_ALERTS: usize = 64;
 
-#[derive(Clone, Copy, Default, PartialEq)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum MessageFormat {
-    #[default]
     Webhook,
     Email,
     Slack,
     Teams,
 }
 
-#[derive(Default)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lane {
+    /// The alerts of rules. They are sent once they are saved, and in a cluster by its leader.
+    Shared,
+    /// What this recorder says about itself. It is sent at once.
+    Own,
+}
+
+struct WaitingChange {
+    change: Notification,
+    lane: Lane,
+    /// The version of the queue that first had it.
+    version: u64,
+    is_in_flight: bool,
+    rejections: u32,
+    /// The receiver may take the alert to be firing already, so it must be told when it ends.
+    may_be_known: bool,
+}
+
 pub(super) struct ChangeQueue {
     format: MessageFormat,
-    /// The address that links in messages start with.
-    dashboard: String,
-    alerts: VecDeque<Notification>,
-    /// How many alerts at the front are in flight.
-    in_flight: usize,
+    context: MessageContext,
+    waiting: Vec<WaitingChange>,
+    /// This is incremented whenever the queue changes, so that it is saved again.
+    pub version: u64,
+    saved_version: u64,
+    /// The alerts whose latest delivery is not saved yet, each with the version that has it. Their
+    /// next changes wait for that, so that a crash cannot make an alert fire again after its end.
+    unsaved_deliveries: BTreeMap<Labels, u64>,
+    pub lead_check: Option<LeadCheck>,
+    retries: Retries,
     dropped: u64,
     /// The dropped alerts that no accepted request has reported.
     unreported_drops: u64,
@@ -42,27 +66,152 @@ pub(super) struct ChangeQueue {
     /// The firing alerts of each rule, by the changes that have left the queue. A webhook's
     /// `status` depends on them.
     firing: BTreeMap<String, BTreeSet<Labels>>,
-    /// This is incremented whenever the queue changes, so that the state file is written again.
-    pub changes: u64,
+}
+
+/// When the rejected changes are tried again, and how many at once.
+struct Retries {
+    pauses: Pauses,
+    rejections_in_a_row: u32,
+    due: Option<Instant>,
+    /// This shrinks with each rejection, which singles out a change that spoils its batch.
+    batch_size: usize,
+}
+
+impl Retries {
+    fn note_rejection(&mut self, rejected_count: usize, now: Instant) {
+        self.due = Some(now + self.pauses.after(self.rejections_in_a_row));
+        self.rejections_in_a_row = self.rejections_in_a_row.saturating_add(1);
+        self.batch_size = rejected_count.div_ceil(2).max(1);
+    }
+
+    fn note_acceptance(&mut self) {
+        self.due = None;
+        self.rejections_in_a_row = 0;
+        self.batch_size = MAX_BATCH_ALERTS.min(self.batch_size * 2);
+    }
 }
 
 impl ChangeQueue {
-    /// Restores a queue. `firing` holds the alerts that were firing when `alerts` were saved.
-    pub fn new(
-        format: MessageFormat,
-        dashboard: &str,
-        alerts: Vec<Notification>,
-        firing: &[Notification],
-    ) -> Self {
-        let mut queue = Self::default();
-        for alert in firing {
-            queue.set_firing(alert, true);
+    pub fn new(format: MessageFormat, context: MessageContext, pauses: Pauses) -> Self {
+        Self {
+            format,
+            context,
+            waiting: Vec::new(),
+            version: 0,
+            saved_version: 0,
+            unsaved_deliveries: BTreeMap::new(),
+            lead_check: None,
+            retries: Retries {
+                pauses,
+                rejections_in_a_row: 0,
+                due: None,
+                batch_size: MAX_BATCH_ALERTS,
+            },
+            dropped: 0,
+            unreported_drops: 0,
+            drops_in_flight: 0,
+            firing: BTreeMap::new(),
         }
-        // Rewind to the state before the first queued alert.
-        for alert in alerts.iter().rev() {
-            queue.set_firing(alert, !alert.fires());
+    }
+
+    /// Replaces the changes of a lane. `firing` holds the alerts that were firing when `changes`
+    /// were saved.
+    pub fn restore(&mut self, lane: Lane, changes: Vec<Notification>, firing: &[Notification]) {
+        if lane == Lane::Shared {
+            self.firing.clear();
+            for alert in firing {
+                self.set_firing(alert, true);
+            }
+            // Rewind to the state before the first queued change.
+            for change in changes.iter().rev() {
+                self.set_firing(change, change.is_reminder || !change.fires());
+            }
         }
-        Self { format, dashboard: dashboard.to_owned(), alerts: alerts.into(), ..queue }
+        self.waiting.retain(|waiting| waiting.lane != lane);
+        self.append(lane, changes, true);
+    }
+
+    /// Appends changes. A reminder is left out while the receiver has yet to get news of its alert.
+    pub fn push(&mut self, lane: Lane, mut changes: Vec<Notification>) {
+        if changes.iter().any(|change| change.is_reminder) {
+            let waiting: BTreeSet<&Labels> =
+                self.waiting.iter().map(|waiting| &waiting.change.labels).collect();
+            changes.retain(|change| !change.is_reminder || !waiting.contains(&change.labels));
+        }
+        self.append(lane, changes, false);
+    }
+
+    /// Appends changes that the receiver may have got from elsewhere.
+    pub fn repeat(&mut self, changes: Vec<Notification>) {
+        self.append(Lane::Shared, changes, true);
+    }
+
+    fn append(&mut self, lane: Lane, changes: Vec<Notification>, may_be_known: bool) {
+        if changes.is_empty() {
+            return;
+        }
+        self.version += 1;
+        self.waiting.extend(changes.into_iter().map(|change| WaitingChange {
+            may_be_known: may_be_known || change.is_reminder,
+            change,
+            lane,
+            version: self.version,
+            is_in_flight: false,
+            rejections: 0,
+        }));
+        self.drop_outdated();
+    }
+
+    /// Shortens a full queue. What remains leaves the receiver with the right state of each alert.
+    fn drop_outdated(&mut self) {
+        let excess = self.waiting.len().saturating_sub(MAX_QUEUED_ALERTS);
+        if excess == 0 {
+            return;
+        }
+        let mut dropped = BTreeSet::new();
+        for (index, next) in self.successors() {
+            if dropped.len() >= excess {
+                break;
+            }
+            let outdated = &self.waiting[index];
+            if outdated.is_in_flight || !dropped.insert(index) {
+                continue;
+            }
+            let is_unheard_of = outdated.change.fires() && !outdated.may_be_known;
+            if is_unheard_of && !self.waiting[next].change.fires() {
+                dropped.insert(next);
+            } else {
+                self.waiting[next].may_be_known = true;
+            }
+        }
+
+        for index in dropped.iter().rev() {
+            self.waiting.remove(*index);
+        }
+        self.dropped += dropped.len() as u64;
+        self.unreported_drops += dropped.len() as u64;
+    }
+
+    /// The index of each change whose alert has a later one, with the index of that.
+    fn successors(&self) -> BTreeMap<usize, usize> {
+        let mut latest: BTreeMap<&Labels, usize> = BTreeMap::new();
+        let indexed = self.waiting.iter().enumerate();
+        indexed
+            .filter_map(|(index, waiting)| {
+                Some((latest.insert(&waiting.change.labels, index)?, index))
+            })
+            .collect()
+    }
+
+    /// Says that the queue has been saved as of this version.
+    pub fn release(&mut self, version: u64) {
+        self.saved_version = self.saved_version.max(version);
+        self.unsaved_deliveries.retain(|_, delivered| *delivered > version);
+    }
+
+    pub fn waiting(&self, lane: Lane) -> Vec<Notification> {
+        let of_lane = self.waiting.iter().filter(|waiting| waiting.lane == lane);
+        of_lane.map(|waiting| waiting.change.clone()).collect()
     }
 
     fn set_firing(&mut self, alert: &Notification, fires: bool) {
@@ -83,28 +232,57 @@ impl ChangeQueue {
         if others_fire || batch.iter().any(|alert| alert.fires()) { "firing" } else { "resolved" }
     }
 
-    /// Appends a change. A full queue drops its oldest change that is not in flight.
-    pub fn push(&mut self, alert: Notification) {
-        if self.alerts.len() >= MAX_QUEUED_ALERTS
-            && let Some(oldest) = self.alerts.remove(self.in_flight)
-        {
-            self.set_firing(&oldest, oldest.fires());
-            self.count_dropped(1);
+    /// The indexes of the changes that may be sent, in the order in which they are tried: the least
+    /// rejected first.
+    fn sendable(&self, now: Instant) -> Vec<usize> {
+        let is_retry_due = self.retries.due.is_none_or(|due| due <= now);
+        let mut seen = BTreeSet::new();
+        let mut sendable = Vec::new();
+        for (index, waiting) in self.waiting.iter().enumerate() {
+            let labels = &waiting.change.labels;
+            let is_saved = waiting.version <= self.saved_version
+                && self
+                    .unsaved_deliveries
+                    .get(labels)
+                    .is_none_or(|version| *version <= self.saved_version);
+            let is_due = waiting.rejections == 0 || is_retry_due;
+            let is_first_of_alert = seen.insert(labels);
+            if !is_saved && waiting.lane == Lane::Shared {
+                continue;
+            }
+            if is_first_of_alert && is_due {
+                sendable.push(index);
+            }
         }
-        self.alerts.push_back(alert);
-        self.changes += 1;
+        sendable.sort_by_key(|index| self.waiting[*index].rejections);
+        sendable
     }
 
-    pub fn waiting(&self) -> Vec<Notification> {
-        self.alerts.iter().cloned().collect()
+    fn next_batch(&self, now: Instant) -> Option<Vec<usize>> {
+        let mut batch = self.sendable(now);
+        let first = &self.waiting[*batch.first()?];
+        let mut size =
+            if self.format == MessageFormat::Slack { slack::MAX_ALERTS } else { MAX_BATCH_ALERTS };
+        if first.rejections > 0 {
+            size = size.min(self.retries.batch_size);
+        }
+        let alike = batch
+            .iter()
+            .take(size)
+            .take_while(|index| can_share_request(first, &self.waiting[**index]));
+        batch.truncate(alike.count());
+        Some(batch)
     }
 
-    fn encode(&self, batch: &[&Notification]) -> String {
-        let message = || Message::new(batch, self.unreported_drops, &self.dashboard);
+    fn encode(&self, batch: &[usize]) -> String {
+        let batch: Vec<&Notification> =
+            batch.iter().map(|index| &self.waiting[*index].change).collect();
+        let message = || Message::new(&batch, self.unreported_drops, &self.context);
         match self.format {
             MessageFormat::Webhook => {
-                let status = self.status_after(batch);
-                webhook::encode(batch, status, self.unreported_drops, &self.dashboard).to_string()
+                let status = self.status_after(&batch);
+                webhook::encode(&batch, status, self.unreported_drops, &self.context.dashboard)
+                    .to_string()
             }
             MessageFormat::Email => email::encode(&message()),
             MessageFormat::Slack => slack::encode(&message()).to_string(),
@@ -112,30 +290,26 @@ impl ChangeQueue {
         }
     }
 
-    fn count_dropped(&mut self, count: usize) {
-        self.dropped += count as u64;
-        self.unreported_drops += count as u64;
+    fn in_flight(&self) -> impl Iterator<Item = &WaitingChange> {
+        self.waiting.iter().filter(|waiting| waiting.is_in_flight)
     }
 }
 
 /// Alerts of one rule that fire or end in the same way share a request.
-fn can_share_request(first: &Notification, next: &Notification) -> bool {
-    next.rule() == first.rule()
-        && next.fires() == first.fires()
-        && next.withdrawn == first.withdrawn
+fn can_share_request(first: &WaitingChange, next: &WaitingChange) -> bool {
+    let kind = |waiting: &WaitingChange| {
+        (waiting.lane, waiting.change.fires(), waiting.change.is_reminder, waiting.rejections > 0)
+    };
+    kind(next) == kind(first)
+        && next.change.rule() == first.change.rule()
+        && next.change.withdrawn == first.change.withdrawn
 }
 
 impl Outbox for ChangeQueue {
-    fn next(&mut self, _: Instant) -> Option<Vec<u8>> {
-        let first = self.alerts.front()?;
-        let max_alerts =
-            if self.format == MessageFormat::Slack { slack::MAX_ALERTS } else { MAX_BATCH_ALERTS };
-        let mut batch: Vec<&Notification> = self
-            .alerts
-            .iter()
-            .take(max_alerts)
-            .take_while(|alert| can_share_request(first, alert))
-            .collect();
+    fn next(&mut self, now: Instant) -> Option<Vec<u8>> {
+        self.retries.due.take_if(|due| *due <= now);
+        self.waiting.iter_mut().for_each(|waiting| waiting.is_in_flight = false);
+        let mut batch = self.next_batch(now)?;
 
         // Teams limits the size of a message, which is known only once it is encoded.
         let mut body = self.encode(&batch);
@@ -146,112 +320,50 @@ impl Outbox for ChangeQueue {
             batch.truncate(batch.len() / 2);
             body = self.encode(&batch);
         }
-        self.in_flight = batch.len();
+        for index in batch {
+            self.waiting[index].is_in_flight = true;
+            // A request may arrive although its answer does not.
+            self.waiting[index].may_be_known = true;
+        }
         self.drops_in_flight = self.unreported_drops;
         Some(body.into_bytes())
     }
 
-    fn next_due(&self) -> Option<Instant> {
-        None
+    fn lead_check(&self) -> Option<LeadCheck> {
+        self.lead_check
+            .clone()
+            .filter(|_| self.in_flight().any(|waiting| waiting.lane == Lane::Shared))
     }
 
-    fn acknowledge(&mut self, accepted: bool, _: Instant) {
-        let sent = std::mem::take(&mut self.in_flight);
-        for alert in self.alerts.drain(..sent).collect::<Vec<_>>() {
-            self.set_firing(&alert, alert.fires());
-        }
-        self.changes += 1;
+    fn next_due(&self) -> Option<Instant> {
+        self.retries.due
+    }
 
-        if accepted {
-            self.unreported_drops -= std::mem::take(&mut self.drops_in_flight);
-        } else {
-            self.count_dropped(sent);
+    fn acknowledge(&mut self, accepted: bool, now: Instant) {
+        if !accepted {
+            self.retries.note_rejection(self.in_flight().count(), now);
+            for waiting in self.waiting.iter_mut().filter(|waiting| waiting.is_in_flight) {
+                waiting.rejections = waiting.rejections.saturating_add(1);
+                waiting.is_in_flight = false;
+            }
+            return;
+        }
+
+        self.retries.note_acceptance();
+        self.unreported_drops -= std::mem::take(&mut self.drops_in_flight);
+        self.version += 1;
+        let delivered: Vec<_> =
+            self.waiting.extract_if(.., |waiting| waiting.is_in_flight).collect();
+        for WaitingChange { change, .. } in delivered {
+            self.set_firing(&change, change.fires());
+            self.unsaved_deliveries.insert(change.alert.labels, self.version);
         }
     }
 
     fn counts(&self) -> (usize, u64) {
-        (self.alerts.len(), self.dropped)
+        (self.waiting.len(), self.dropped)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use super::*;
-    use crate::alert::Alert;
-
-    fn alert(rule: &str, point: &str, ends: Option<i64>) -> Notification {
-        let labels = [("alertname", rule), ("point", point)];
-        let labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        Alert { labels: labels.into(), ends, ..Alert::default() }.into()
-    }
-
-    fn next(queue: &mut ChangeQueue) -> Value {
-        serde_json::from_slice(&queue.next(Instant::now()).expect("something waits")).unwrap()
-    }
-
-    #[test]
-    fn changes_go_in_order_and_alike_ones_together() {
-        let mut queue = ChangeQueue::default();
-        for (rule, point, ends) in [
-            ("hot", "p1", None),
-            ("hot", "p2", None),
-            ("hot", "p1", Some(1_500_000_000)),
-            ("odd", "p1", None),
-        ] {
-            queue.push(alert(rule, point, ends));
-        }
-        let first = next(&mut queue);
-        assert_eq!(first["status"], "firing");
-        assert_eq!(first["commonLabels"], json!({"alertname": "hot"}));
-        assert_eq!(first["alerts"].as_array().map(Vec::len), Some(2));
-        // Not acknowledged yet: the same request again.
-        assert_eq!(next(&mut queue), first);
-        queue.acknowledge(true, Instant::now());
-        let second = next(&mut queue);
-        assert_eq!(second["status"], "firing", "p2 still does");
-        assert_eq!(
-            (&second["alerts"][0]["status"], &second["alerts"][0]["endsAt"]),
-            (&json!("resolved"), &json!("1970-01-01T00:00:01.5Z"))
-        );
-        queue.acknowledge(true, Instant::now());
-        assert_eq!(next(&mut queue)["groupLabels"]["alertname"], "odd");
-        queue.acknowledge(false, Instant::now());
-        assert!(queue.next(Instant::now()).is_none());
-        assert_eq!(queue.counts(), (0, 1));
-    }
-
-    #[test]
-    fn drops_during_a_request_are_reported_in_the_next() {
-        let mut queue = ChangeQueue::default();
-        queue.push(alert("first", "p", None));
-        assert_eq!(next(&mut queue)["truncatedAlerts"], 0);
-        for point in 0..MAX_QUEUED_ALERTS + 9 {
-            queue.push(alert("hot", &format!("p{point}"), None));
-        }
-        queue.acknowledge(true, Instant::now());
-        assert_eq!(next(&mut queue)["truncatedAlerts"], 10);
-    }
-
-    #[test]
-    fn the_oldest_are_dropped_and_counted() {
-        let mut queue = ChangeQueue::default();
-        queue.push(alert("first", "p", None));
-        next(&mut queue);
-        (0..MAX_QUEUED_ALERTS + 9).for_each(|i| queue.push(alert("hot", &format!("p{i}"), None)));
-        assert_eq!(queue.counts(), (MAX_QUEUED_ALERTS, 10));
-        // Alerts in flight stay.
-        let first = next(&mut queue);
-        assert_eq!(
-            (&first["groupLabels"]["alertname"], &first["truncatedAlerts"]),
-            (&json!("first"), &json!(10))
-        );
-        queue.acknowledge(true, Instant::now());
-        let second = next(&mut queue);
-        assert_eq!(
-            (&second["truncatedAlerts"], &second["alerts"][0]["labels"]["point"]),
-            (&json!(0), &json!("p10"))
-        );
-    }
-}
+mod tests;

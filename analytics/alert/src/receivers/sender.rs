@@ -28,28 +28,48 @@ impl Default for Pauses {
     }
 }
 
+impl Pauses {
+    /// The delay after a failure that has followed this many others.
+    pub(super) fn after(self, failures: u32) -> Duration {
+        Backoff { initial: self.first, max: self.most }.delay(failures)
+    }
+}
+
+/// A receiver's `Retry-After` is obeyed up to this, so that a wrong clock cannot mute it for good.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
+
+/// Asks the cluster whether this recorder still leads it.
+pub(crate) type LeadCheck = Arc<dyn Fn() -> bool + Send + Sync>;
+
 /// The way to one receiver.
 pub(super) trait Transport: Send + 'static {
     /// Names the receiver in messages, and so must contain no secret.
     fn receiver(&self) -> String;
-    fn send(&self, body: &[u8]) -> DeliveryOutcome;
+    fn send(&mut self, body: &[u8]) -> DeliveryOutcome;
 }
 
 pub(super) enum DeliveryOutcome {
     Accepted,
-    /// A permanent failure, with the reason.
+    /// The receiver does not take this request, but may take another.
     Rejected(String),
-    /// A transient failure: the request is retried.
-    Retry(String),
+    /// The receiver takes no request for now. It may have said for how long.
+    Retry {
+        why: String,
+        after: Option<Duration>,
+    },
 }
 
 /// The pending notifications of one receiver.
 pub(super) trait Outbox: Send + 'static {
     /// The body of the next request, if one is due at `now`.
     fn next(&mut self, now: Instant) -> Option<Vec<u8>>;
+    /// What must hold for that request to be sent.
+    fn lead_check(&self) -> Option<LeadCheck> {
+        None
+    }
     /// When the next request is due even if no alert changes.
     fn next_due(&self) -> Option<Instant>;
-    /// Records that the last request was accepted, or permanently rejected.
+    /// Records that the last request was accepted or rejected.
     fn acknowledge(&mut self, accepted: bool, now: Instant);
     /// The numbers of waiting and of dropped alerts.
     fn counts(&self) -> (usize, u64);
@@ -78,7 +98,11 @@ struct SenderState<O> {
 }
 
 impl<O: Outbox> SenderThread<O> {
-    pub fn start(outbox: O, transport: impl Transport, pauses: Pauses) -> Result<Self, AlertError> {
+    pub fn start(
+        outbox: O,
+        mut transport: impl Transport,
+        pauses: Pauses,
+    ) -> Result<Self, AlertError> {
         let state = SenderState { outbox, stopping: false, ended: false, sent: 0, trouble: None };
         let context = SenderContext {
             receiver: transport.receiver(),
@@ -89,7 +113,7 @@ impl<O: Outbox> SenderThread<O> {
 
         let thread_context = context.clone();
         let send_loop = move || {
-            thread_context.send_loop(&transport, pauses);
+            thread_context.send_loop(&mut transport, pauses);
             thread_context.state.lock().ended = true;
             thread_context.wakeup.notify_all();
         };
@@ -121,6 +145,10 @@ impl<O: Outbox> SenderThread<O> {
         }
     }
 
+    pub fn forget_trouble(&self) {
+        self.0.state.lock().trouble = None;
+    }
+
     pub fn sent(&self) -> u64 {
         self.0.state.lock().sent
     }
@@ -139,8 +167,7 @@ impl<O: Outbox> SenderThread<O> {
 }
 
 impl<O: Outbox> SenderContext<O> {
-    fn send_loop(&self, transport: &impl Transport, pauses: Pauses) {
-        let backoff = Backoff { initial: pauses.first, max: pauses.most };
+    fn send_loop(&self, transport: &mut impl Transport, pauses: Pauses) {
         let mut retries = 0u32;
         let mut state = self.state.lock();
         loop {
@@ -157,7 +184,15 @@ impl<O: Outbox> SenderContext<O> {
                 continue;
             };
 
-            let reply = MutexGuard::unlocked(&mut state, || transport.send(&body));
+            let lead_check = state.outbox.lead_check();
+            let send = || lead_check.is_none_or(|leads| leads()).then(|| transport.send(&body));
+            let Some(reply) = MutexGuard::unlocked(&mut state, send) else {
+                if state.stopping {
+                    return;
+                }
+                self.wakeup.wait_for(&mut state, pauses.first);
+                continue;
+            };
             match reply {
                 DeliveryOutcome::Accepted => {
                     state.sent += 1;
@@ -170,14 +205,18 @@ impl<O: Outbox> SenderContext<O> {
                     self.set_trouble(&mut state, Some(why));
                     retries = 0;
                 }
-                DeliveryOutcome::Retry(why) => {
+                DeliveryOutcome::Retry { why, after } => {
                     self.set_trouble(&mut state, Some(why));
                     if state.stopping {
                         return;
                     }
                     // New alerts do not cut the pause short. A stop does, for one last attempt.
-                    let until = Instant::now() + backoff.delay(retries);
+                    let asked = after.unwrap_or_default().min(MAX_RETRY_AFTER);
+                    let until = Instant::now() + pauses.after(retries).max(asked);
                     self.wakeup.wait_while_until(&mut state, |state| !state.stopping, until);
+                    if state.stopping && after.is_some() {
+                        return;
+                    }
                     retries = retries.saturating_add(1);
                 }
             }

@@ -13,8 +13,7 @@ pub(super) fn encode(
     dropped: u64,
     dashboard: &str,
 ) -> Value {
-    let encoded: Vec<Value> =
-        alerts.iter().map(|alert| alert.to_webhook(&alert.chart_url(dashboard))).collect();
+    let encoded: Vec<Value> = alerts.iter().map(|alert| encode_alert(alert, dashboard)).collect();
     let rule = alerts.first().map_or("", |alert| alert.rule());
     json!({
         "version": "4",
@@ -28,6 +27,15 @@ pub(super) fn encode(
         "externalURL": dashboard,
         "alerts": encoded,
     })
+}
+
+/// The payload knows only two states, so an annotation says that an alert has not really resolved.
+fn encode_alert(alert: &Notification, dashboard: &str) -> Value {
+    let mut encoded = alert.to_webhook(&alert.chart_url(dashboard));
+    if let Some(reason) = &alert.withdrawn {
+        encoded["annotations"]["withdrawn"] = reason.as_str().into();
+    }
+    encoded
 }
 
 /// The labels or annotations, as `select` chooses, that have the same value in all alerts.

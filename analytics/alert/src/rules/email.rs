@@ -10,6 +10,8 @@ use tidewire_yaml::{Fields, Node, Problems, Value};
 use url::Url;
 
 use super::env::{expanded_text, written_text};
+use super::oauth::{self, OAuthClient};
+use super::send::LabelMatcher;
 
 const EXAMPLE: &str = "write `email: {to: ops@example.com, from: tidewire@example.com, smtp: \"smtp://mail.example.com:587\"}`";
 
@@ -26,6 +28,7 @@ pub(crate) struct EmailSettings {
     pub port: u16,
     pub encryption: Encryption,
     pub login: Option<Credentials>,
+    pub matcher: LabelMatcher,
 }
 
 #[derive(Clone, Debug)]
@@ -59,10 +62,16 @@ fn is_address_part(part: &str) -> bool {
 #[derive(Clone)]
 pub(crate) struct Credentials {
     pub user: String,
-    pub password: String,
+    pub secret: LoginSecret,
 }
 
-/// This leaves out the password.
+#[derive(Clone)]
+pub(crate) enum LoginSecret {
+    Password(String),
+    OAuth(Box<OAuthClient>),
+}
+
+/// This leaves out the secret.
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Credentials").field("user", &self.user).finish_non_exhaustive()
@@ -109,8 +118,8 @@ pub(super) fn read(node: &Node, problems: &mut Problems) -> Option<EmailSettings
         problems.add(&node.span, "`email` needs a sender and a server, too", EXAMPLE);
         return None;
     }
-    let fields =
-        problems.fields(node, "`email`", &["to", "from", "smtp", "user", "password", "tls"])?;
+    let keys = ["to", "from", "smtp", "user", "password", "oauth", "tls", "match"];
+    let fields = problems.fields(node, "`email`", &keys)?;
     for key in ["to", "from", "smtp"] {
         if fields.get(key).is_none_or(|value| value.list().is_empty()) {
             problems.add(&node.span, format!("`email` has no `{key}`"), EXAMPLE);
@@ -125,11 +134,16 @@ pub(super) fn read(node: &Node, problems: &mut Problems) -> Option<EmailSettings
     // A URL has an IPv6 address in brackets.
     let host = url.host_str()?.trim_matches(['[', ']']).to_owned();
 
-    let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
     let tls = wants_tls(&fields, problems);
-    let encryption = Encryption::choose(&url, tls, login.is_some() && !is_local);
+    let encryption = Encryption::choose(&url, tls, login.is_some() && !is_loopback(&host));
     let port = url.port().unwrap_or(encryption.default_port());
-    Some(EmailSettings { to, from: from?, host, port, encryption, login })
+    let matcher = LabelMatcher::read(&fields, problems);
+    Some(EmailSettings { to, from: from?, host, port, encryption, login, matcher })
+}
+
+pub(super) fn is_loopback(host: &str) -> bool {
+    let address = host.trim_matches(['[', ']']).parse();
+    host == "localhost" || address.is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 fn mailbox(node: &Node, problems: &mut Problems) -> Option<Mailbox> {
@@ -138,7 +152,7 @@ fn mailbox(node: &Node, problems: &mut Problems) -> Option<Mailbox> {
     if found.is_none() {
         problems.add(
             &node.span,
-            format!("`{text}` is not one e-mail address"),
+            format!("`{}` is not one e-mail address", written_text(node)),
             "write ops@example.com, and several as a list in [brackets]",
         );
     }
@@ -177,21 +191,34 @@ fn is_server(url: &Url) -> bool {
 }
 
 fn login(fields: &Fields, problems: &mut Problems) -> Option<Credentials> {
-    match (fields.get("user"), fields.get("password")) {
-        (Some(user), Some(password)) => Some(Credentials {
-            user: expanded_text(user, "`user`", problems)?,
-            password: expanded_text(password, "`password`", problems)?,
-        }),
-        (None, None) => None,
+    let (user, secret) = match (fields.get("user"), fields.get("password"), fields.get("oauth")) {
+        (None, None, None) => return None,
+        (Some(user), Some(password), None) => {
+            (user, LoginSecret::Password(expanded_text(password, "`password`", problems)?))
+        }
+        // The sender's own mailbox is the usual one to sign in to.
+        (user, None, Some(client)) => {
+            let client = LoginSecret::OAuth(oauth::read(client, problems)?.into());
+            (user.or(fields.get("from"))?, client)
+        }
+        (_, Some(_), Some(client)) => {
+            problems.add(&client.span, "a login has both `password` and `oauth`", "remove one");
+            return None;
+        }
         _ => {
             problems.add(
                 &fields.span,
                 "a login needs both `user` and `password`",
                 "add the other; `${env:NAME}` keeps it out of the file",
             );
-            None
+            return None;
         }
+    };
+    let mut user = expanded_text(user, "`user`", problems)?;
+    if fields.get("user").is_none() {
+        user = Mailbox::parse(&user)?.email;
     }
+    Some(Credentials { user, secret })
 }
 
 fn wants_tls(fields: &Fields, problems: &mut Problems) -> Option<bool> {

@@ -5,6 +5,7 @@
 
 mod email;
 mod env;
+mod oauth;
 mod query;
 mod read;
 mod rule;
@@ -21,8 +22,9 @@ use crate::alert::Labels;
 use crate::error::RulesError;
 use crate::template::Template;
 
-pub(crate) use email::{Credentials, EmailSettings, Encryption, Mailbox};
-pub(crate) use send::{Destinations, Endpoint};
+pub(crate) use email::{Credentials, EmailSettings, Encryption, LoginSecret, Mailbox};
+pub(crate) use oauth::OAuthClient;
+pub(crate) use send::{Destinations, Endpoint, LabelMatcher};
 
 /// The contents of a rules file.
 ///
@@ -52,6 +54,10 @@ pub(crate) struct Rule {
     pub outlines: Vec<Outline>,
     /// A filter expression; without one each row counts.
     pub when: Option<String>,
+    /// An alert that fires goes on until its row meets this filter expression.
+    pub resolve_when: Option<String>,
+    /// How often receivers are reminded of an alert that still fires.
+    pub remind_every: Option<Duration>,
     /// How long the condition holds before the alert fires.
     pub pending_for: Duration,
     /// How long the alert fires after the condition was last met.
@@ -107,7 +113,7 @@ impl Rules {
         let path = path.as_ref();
         let source = Source::read(path).map_err(|error| match error {
             Unreadable::System(source) => RulesError::Read { path: path.to_owned(), source },
-            Unreadable::Text(problem) => RulesError::Invalid { problems: vec![*problem] },
+            Unreadable::Text(problem) => invalid(vec![problem.without_values("")]),
         })?;
         Self::from_source(&source)
     }
@@ -126,7 +132,7 @@ impl Rules {
     }
 
     fn from_source(source: &Arc<Source>) -> Result<Self, RulesError> {
-        read::file(source).map_err(invalid)
+        read::file(source).map_err(|problems| invalid(read::without_secrets(problems, source)))
     }
 
     pub(crate) fn none() -> Self {
@@ -172,9 +178,10 @@ impl Rule {
         read::single(name, &Source::new(name, text)).map_err(invalid)
     }
 
-    /// The words of its condition, among which are the columns that it tests.
+    /// The words of its conditions, among which are the columns that it tests.
     pub fn words_of_when(&self) -> impl Iterator<Item = &str> {
-        self.when.iter().flat_map(|when| when.split(|c: char| !c.is_alphanumeric() && c != '_'))
+        let conditions = self.when.iter().chain(&self.resolve_when);
+        conditions.flat_map(|when| when.split(|c: char| !c.is_alphanumeric() && c != '_'))
     }
 
     /// The topic whose anomalies it reads.

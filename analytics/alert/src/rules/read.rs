@@ -18,6 +18,34 @@ pub(super) fn file(source: &Arc<Source>) -> Result<Rules, Vec<Problem>> {
     if problems.is_empty() { Ok(rules) } else { Err(problems.into_vec()) }
 }
 
+/// Hides the values of all lines but those of rules, since the settings of receivers are secret. A
+/// receiver may have slipped among the rules, so that no line with a URL is shown either.
+pub(super) fn without_secrets(problems: Vec<Problem>, source: &Source) -> Vec<Problem> {
+    if !source.text.contains("send") && !source.text.contains("://") {
+        return problems;
+    }
+    let mut is_in_rules = false;
+    let mut is_public = Vec::new();
+    for line in source.text.lines() {
+        if line.starts_with(|c: char| !c.is_whitespace() && c != '#') {
+            is_in_rules = line.starts_with("alerts:");
+        }
+        is_in_rules &= !line.trim_start().starts_with("send:");
+        is_public.push(is_in_rules && !line.contains("://"));
+    }
+
+    let shown = |problem: Problem| match is_public.get(problem.span.line - 1) {
+        Some(false) => problem.without_values(&private_lines(source, &is_public)),
+        _ => problem,
+    };
+    problems.into_iter().map(shown).collect()
+}
+
+fn private_lines(source: &Source, is_public: &[bool]) -> String {
+    let lines = source.text.lines().zip(is_public).filter(|(_, is_public)| !**is_public);
+    Vec::from_iter(lines.map(|(line, _)| line)).join("\n")
+}
+
 /// Reads a text that has one rule without its name.
 pub(super) fn single(name: &str, source: &Arc<Source>) -> Result<Rule, Vec<Problem>> {
     let root = read(source, Content::Settings("write at least `query:`"))?;

@@ -15,13 +15,15 @@ use crate::alert::{Labels, NAME_LABEL};
 use crate::anomalies;
 use crate::template::Template;
 
-const KEYS: [&str; 12] = [
+const KEYS: [&str; 14] = [
     "query",
     "influxql",
     "anomaly",
     "when",
+    "resolve_when",
     "for",
     "keep_firing_for",
+    "remind_every",
     "every",
     "by",
     "labels",
@@ -31,7 +33,7 @@ const KEYS: [&str; 12] = [
 ];
 
 /// Keys of other alerting tools, and their equivalents here.
-const SYNONYMS: [(&str, &str); 9] = [
+const SYNONYMS: [(&str, &str); 12] = [
     ("expr", "query"),
     ("sql", "query"),
     ("condition", "when"),
@@ -41,9 +43,12 @@ const SYNONYMS: [(&str, &str); 9] = [
     ("message", "text"),
     ("severity", "labels"),
     ("no_data", "missing"),
+    ("repeat_interval", "remind_every"),
+    ("hysteresis", "resolve_when"),
+    ("recovery_threshold", "resolve_when"),
 ];
 
-const QUERY_ONLY_KEYS: [&str; 3] = ["every", "by", "missing"];
+const QUERY_ONLY_KEYS: [&str; 4] = ["every", "by", "missing", "resolve_when"];
 
 /// Maximum length of a rule's name in a sample.
 const NAME_BYTES: usize = 63;
@@ -71,12 +76,18 @@ pub(super) fn read(key: &Key, node: &Node, problems: &mut Problems) -> Option<Ru
     if is_anomaly {
         report_query_only_keys(&fields, problems);
     }
-    let when = condition(&fields, is_anomaly, columns, problems);
+    let when = condition(&fields, "when", is_anomaly, columns, problems);
+    let resolve_when = condition(&fields, "resolve_when", is_anomaly, columns, problems);
+    if let (None, Some((key, _))) = (&when, fields.entry("resolve_when")) {
+        let remedy = "move the limit from the query into `when`, so that recovered rows are seen";
+        problems.add(&key.span, "`resolve_when` needs `when`", remedy);
+    }
 
     let default_keep = if is_anomaly { DEFAULT_ANOMALY_KEEP } else { Duration::ZERO };
     let pending_for = duration(&fields, "for", problems).unwrap_or(Duration::ZERO);
     let keep_firing_for = duration(&fields, "keep_firing_for", problems).unwrap_or(default_keep);
-    let every = interval(&fields, problems).unwrap_or(DEFAULT_INTERVAL);
+    let every = interval(&fields, "every", "15s", problems).unwrap_or(DEFAULT_INTERVAL);
+    let remind_every = interval(&fields, "remind_every", "4h", problems);
 
     let by = label_columns(&fields, columns, problems);
     let labels = labels(&fields, problems);
@@ -90,6 +101,8 @@ pub(super) fn read(key: &Key, node: &Node, problems: &mut Problems) -> Option<Ru
         outlines: outlines(&rule_source),
         rule_source,
         when,
+        resolve_when,
+        remind_every,
         pending_for,
         keep_firing_for,
         every,
@@ -175,12 +188,13 @@ fn outlines(source: &RuleSource) -> Vec<Outline> {
 
 fn condition(
     fields: &Fields,
+    name: &str,
     is_anomaly: bool,
     columns: Option<&[String]>,
     problems: &mut Problems,
 ) -> Option<String> {
-    let node = fields.get("when")?;
-    let text = problems.scalar(node, "`when`")?.text.clone();
+    let node = fields.get(name)?;
+    let text = problems.scalar(node, &format!("`{name}`"))?.text.clone();
     query::check_condition(node, &text, is_anomaly, columns, problems);
     Some(text)
 }
@@ -192,13 +206,19 @@ fn duration(fields: &Fields, name: &str, problems: &mut Problems) -> Option<Dura
     problems.duration(text, &node.span, &what)
 }
 
-fn interval(fields: &Fields, problems: &mut Problems) -> Option<Duration> {
-    let node = fields.get("every")?;
-    let every = duration(fields, "every", problems)?;
-    if every.is_zero() {
-        problems.add(&node.span, "`every` is zero", "write the evaluation interval: `every: 15s`");
+fn interval(
+    fields: &Fields,
+    name: &str,
+    example: &str,
+    problems: &mut Problems,
+) -> Option<Duration> {
+    let node = fields.get(name)?;
+    let interval = duration(fields, name, problems)?;
+    if interval.is_zero() {
+        let remedy = format!("write an interval: `{name}: {example}`");
+        problems.add(&node.span, format!("`{name}` is zero"), remedy);
     }
-    Some(every)
+    Some(interval)
 }
 
 fn label_columns(

@@ -3,12 +3,18 @@
 //! The readers add each mistake to `problems`, and go on where they can. A file with any problem is
 //! refused as a whole, so what they return after one is never used.
 
-use tidewire_yaml::{Node, Problems, Value};
+use std::collections::BTreeMap;
+use std::fmt;
+
+use jiff::tz::TimeZone;
+use serde::{Deserialize, Serialize};
+use tidewire_yaml::{Fields, Node, Problems, Value};
 use ureq::http::header::{HeaderName, HeaderValue};
 use ureq::http::uri::{Scheme, Uri};
 
 use super::email::{self, EmailSettings};
 use super::env::{expanded_text, written_text};
+use crate::alert::{Labels, has_label};
 
 /// Where `tidewire serve` listens unless it is told otherwise.
 const DEFAULT_DASHBOARD: &str = "http://127.0.0.1:8080";
@@ -22,6 +28,8 @@ pub(crate) struct Destinations {
     pub alertmanagers: Vec<Endpoint>,
     /// The address at which the readers of notifications reach the dashboard.
     pub dashboard: Option<String>,
+    /// The zone of the times in messages, if it is not the system's.
+    zone: Option<TimeZone>,
 }
 
 impl Destinations {
@@ -32,20 +40,64 @@ impl Destinations {
                 .all(|endpoints| endpoints.is_empty())
     }
 
+    pub fn zone(&self) -> TimeZone {
+        self.zone.clone().unwrap_or_else(TimeZone::system)
+    }
+
     /// The start of links, which ends with a slash.
     pub fn dashboard_url(&self) -> String {
         format!("{}/", self.dashboard.as_deref().unwrap_or(DEFAULT_DASHBOARD).trim_end_matches('/'))
     }
 }
 
+/// The alerts that a receiver gets: those that have one of the listed values for each label.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LabelMatcher(pub BTreeMap<String, Vec<String>>);
+
+impl LabelMatcher {
+    pub fn matches(&self, labels: &Labels) -> bool {
+        self.0
+            .iter()
+            .all(|(name, values)| values.iter().any(|value| has_label(labels, name, value)))
+    }
+
+    /// Reads the key `match` of a receiver.
+    pub(super) fn read(receiver: &Fields, problems: &mut Problems) -> Self {
+        let labels = receiver.get("match").and_then(|node| problems.map(node, "`match`"));
+        let mut matcher = Self::default();
+        for (key, node) in labels.map(|labels| labels.entries).unwrap_or_default() {
+            let listed = node.list();
+            if listed.is_empty() {
+                let remedy = "write a value or a list: `match: {severity: [page, warning]}`";
+                problems.add(&key.span, format!("no alert can match `{}`", key.text), remedy);
+            }
+            let values = listed.iter().filter_map(|node| expanded_text(node, "a label", problems));
+            matcher.0.insert(key.text, values.collect());
+        }
+        matcher
+    }
+}
+
 /// A URL to post to.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Endpoint {
     pub url: Uri,
     pub headers: Vec<(HeaderName, HeaderValue)>,
+    pub matcher: LabelMatcher,
+}
+
+/// This leaves out what may be secret.
+impl fmt::Debug for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Endpoint").field("origin", &self.origin()).finish_non_exhaustive()
+    }
 }
 
 impl Endpoint {
+    pub fn at(url: Uri) -> Self {
+        Self { url, headers: Vec::new(), matcher: LabelMatcher::default() }
+    }
+
     /// Scheme, host and port. The rest of a URL may be a secret.
     pub fn origin(&self) -> String {
         let scheme = self.url.scheme_str().unwrap_or_default();
@@ -55,7 +107,7 @@ impl Endpoint {
 }
 
 pub(super) fn read(node: &Node, problems: &mut Problems) -> Destinations {
-    let keys = ["email", "slack", "teams", "webhook", "alertmanager", "dashboard"];
+    let keys = ["email", "slack", "teams", "webhook", "alertmanager", "dashboard", "zone"];
     let Some(fields) = problems.fields(node, "`send`", &keys) else {
         return Destinations::default();
     };
@@ -75,15 +127,25 @@ pub(super) fn read(node: &Node, problems: &mut Problems) -> Destinations {
             .get("dashboard")
             .and_then(|node| url(node, "dashboard", problems))
             .map(|url| url.to_string()),
+        zone: fields.get("zone").and_then(|node| zone(node, problems)),
     }
 }
 
-/// Reads `URL`, or `{url, headers}`. `name` is the key that it stands under.
+fn zone(node: &Node, problems: &mut Problems) -> Option<TimeZone> {
+    let name = expanded_text(node, "`zone`", problems)?;
+    let found = tidewire_csv::Options { zone: name, ..Default::default() }.time_zone();
+    if found.is_err() {
+        problems.add(&node.span, "there is no such time zone", "write a name such as Europe/Oslo");
+    }
+    found.ok()?
+}
+
+/// Reads `URL`, or `{url, headers, match}`. `name` is the key that it stands under.
 fn endpoint(node: &Node, name: &str, problems: &mut Problems) -> Option<Endpoint> {
     if !matches!(node.value, Value::Map(_)) {
-        return Some(Endpoint { url: url(node, name, problems)?, headers: Vec::new() });
+        return url(node, name, problems).map(Endpoint::at);
     }
-    let fields = problems.fields(node, &format!("`{name}`"), &["url", "headers"])?;
+    let fields = problems.fields(node, &format!("`{name}`"), &["url", "headers", "match"])?;
     let Some(address) = fields.get("url") else {
         problems.add(&node.span, format!("`{name}` has no URL"), "add `url: http://…`");
         return None;
@@ -93,7 +155,8 @@ fn endpoint(node: &Node, name: &str, problems: &mut Problems) -> Option<Endpoint
         Some(node) => headers(node, problems),
         None => Vec::new(),
     };
-    Some(Endpoint { url: url(address, name, problems)?, headers })
+    let matcher = LabelMatcher::read(&fields, problems);
+    Some(Endpoint { url: url(address, name, problems)?, headers, matcher })
 }
 
 fn headers(node: &Node, problems: &mut Problems) -> Vec<(HeaderName, HeaderValue)> {
@@ -115,7 +178,7 @@ fn headers(node: &Node, problems: &mut Problems) -> Vec<(HeaderName, HeaderValue
     headers
 }
 
-fn url(node: &Node, name: &str, problems: &mut Problems) -> Option<Uri> {
+pub(super) fn url(node: &Node, name: &str, problems: &mut Problems) -> Option<Uri> {
     let text = expanded_text(node, &format!("`{name}`"), problems)?;
     let Some(url) = text.parse().ok().filter(is_http) else {
         let what = format!("`{}` is not a valid receiver URL", written_text(node));

@@ -14,13 +14,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 
-pub use overview::Overview;
+pub use overview::{ListedAlert, Overview};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tidewire_bus::Participant;
+use tidewire_cluster::View;
 use worker::{AlertWorker, WorkerCommand};
 
 use crate::error::{AlertError, RulesError};
+use crate::receivers::Pauses;
 pub use crate::recording::OpenEngine;
 use crate::rules::{Rule, Rules};
 pub use crate::silence::Silence;
@@ -34,8 +36,10 @@ pub struct ServiceOptions {
     pub dir: PathBuf,
     pub open_engine: OpenEngine,
     pub participant: Option<Participant>,
-    /// Whether another recorder of the cluster sends the notifications now.
-    pub is_standby: Box<dyn Fn() -> bool + Send>,
+    /// The cluster whose log keeps the alerts, and whose leader sends them.
+    pub cluster: Option<View>,
+    /// Delays between attempts to reach a receiver.
+    pub pauses: Pauses,
 }
 
 /// Why a server does not take a rule.

@@ -3,7 +3,7 @@
 //! The worker thread builds this snapshot, so that a request never waits for a rule's query. The
 //! names of the fields are the keys of the JSON.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 use tidewire_bus::now_ns;
@@ -28,7 +28,7 @@ pub struct Overview {
     /// The alerts that are pending or firing.
     pub alerts: Vec<ListedAlert>,
     /// The alerts that have fired or ended lately, the newest first.
-    history: Vec<ListedAlert>,
+    pub history: Vec<ListedAlert>,
     pub receivers: Vec<ListedReceiver>,
 }
 
@@ -41,23 +41,36 @@ pub struct ListedRule {
     /// The rule's YAML, if it was saved through the server and can be changed there.
     text: Option<String>,
     pub error: Option<String>,
+    /// Why the rule may miss what it is meant to find, although it is evaluated.
+    pub warning: Option<String>,
     /// The warnings about the latest result of its query.
     notes: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
 pub struct ListedAlert {
-    rule: String,
+    pub rule: String,
     /// `pending`, `firing`, `resolved` or `withdrawn`.
     pub state: &'static str,
-    machine: String,
-    text: String,
-    labels: Labels,
+    pub machine: String,
+    pub text: String,
+    pub labels: Labels,
     /// When it took this state, in µs since the Unix epoch.
-    since: i64,
-    silenced: bool,
+    pub since: i64,
+    pub silenced: bool,
+    /// The `match` of every receiver leaves it out.
+    pub unmatched: bool,
     /// The address of the alert's chart, relative to the dashboard.
-    chart: String,
+    pub chart: String,
+    /// When it began, in µs since the Unix epoch.
+    #[serde(skip)]
+    pub starts: i64,
+    #[serde(skip)]
+    pub table: String,
+    #[serde(skip)]
+    pub fields: Vec<String>,
+    #[serde(skip)]
+    pub tags: Labels,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -75,18 +88,13 @@ impl Overview {
         file: &Rules,
         saved: &BTreeMap<String, SavedRule>,
     ) -> Self {
-        let failures: HashMap<&str, &str> = dispatcher.evaluator.failures().collect();
-        let file_rules = file.rules.iter().map(|rule| ListedRule::of(rule, &failures));
-        let saved_rules =
-            saved.iter().map(|(name, rule)| ListedRule::of_saved(name, rule, &failures));
-        let notes: HashMap<&str, &[String]> = dispatcher.evaluator.notes().collect();
-        let mut rules: Vec<ListedRule> = file_rules.chain(saved_rules).collect();
-        for rule in &mut rules {
-            rule.notes = notes.get(&*rule.name).copied().unwrap_or_default().to_vec();
-        }
+        let file_rules = file.rules.iter().map(ListedRule::of);
+        let saved_rules = saved.iter().map(|(name, rule)| ListedRule::of_saved(name, rule));
+        let rules = file_rules.chain(saved_rules).collect();
 
         let active = &dispatcher.evaluator.alert_state;
-        let firing = active.firing().map(|alert| ListedAlert::of(&alert, dispatcher));
+        let firing = active.firing().chain(dispatcher.own_alerts.firing());
+        let firing = firing.map(|alert| ListedAlert::of(&alert, dispatcher));
         let pending = active
             .pending()
             .map(|alert| ListedAlert { state: "pending", ..ListedAlert::of(&alert, dispatcher) });
@@ -101,13 +109,23 @@ impl Overview {
                 .collect(),
             receivers: Vec::new(),
         };
-        overview.update_receivers(dispatcher);
+        overview.update_troubles(dispatcher);
         overview
     }
 
-    /// Refreshes only the receivers, whose threads also make progress between evaluations.
-    pub(super) fn update_receivers(&mut self, dispatcher: &Dispatcher) {
-        let statuses = dispatcher.receivers.status().into_iter().zip(dispatcher.receivers.sent());
+    /// Refreshes what also changes between evaluations: the receivers, whose threads make progress,
+    /// and the rules that the leader has not taken over in time.
+    pub(super) fn update_troubles(&mut self, dispatcher: &Dispatcher) {
+        let mut reports = dispatcher.rule_reports();
+        for rule in &mut self.rules {
+            if let Some(report) = reports.remove(&rule.name) {
+                rule.error = report.error;
+                rule.warning = report.warning;
+                rule.notes = report.notes;
+            }
+        }
+
+        let statuses = dispatcher.receiver_statuses().into_iter().zip(dispatcher.receivers.sent());
         let listed = statuses.map(|(ReceiverStatus { to, waiting, dropped, trouble }, sent)| {
             ListedReceiver { to, sent, waiting, dropped, error: trouble }
         });
@@ -116,23 +134,20 @@ impl Overview {
 }
 
 impl ListedRule {
-    /// `failures` has the error of each rule that cannot be evaluated, by its name.
-    fn of(rule: &Rule, failures: &HashMap<&str, &str>) -> Self {
+    fn of(rule: &Rule) -> Self {
         let (RuleSource::Query { text: source, .. } | RuleSource::Anomalies(source)) =
             &rule.rule_source;
         Self {
             name: rule.name.clone(),
             source: source.clone(),
             when: rule.when.clone(),
-            text: None,
-            error: failures.get(&*rule.name).map(|why| (*why).to_owned()),
-            notes: Vec::new(),
+            ..Self::default()
         }
     }
 
-    fn of_saved(name: &str, rule: &SavedRule, failures: &HashMap<&str, &str>) -> Self {
+    fn of_saved(name: &str, rule: &SavedRule) -> Self {
         let listed = match &rule.parsed {
-            Ok(parsed) => Self::of(parsed, failures),
+            Ok(parsed) => Self::of(parsed),
             Err(refusal) => {
                 Self { name: name.to_owned(), error: Some(refusal.to_string()), ..Self::default() }
             }
@@ -151,7 +166,12 @@ impl ListedAlert {
             labels: alert.labels.clone(),
             since: alert.ends.unwrap_or(alert.starts) / 1000,
             silenced: dispatcher.silencer.is_silenced(&alert.labels, now_ns()),
+            unmatched: dispatcher.receivers.leave_out(&alert.labels),
             chart: alert.chart_url(""),
+            starts: alert.starts / 1000,
+            table: alert.place.table.clone(),
+            fields: alert.place.fields.clone(),
+            tags: alert.place.tags.clone(),
         }
     }
 }

@@ -15,9 +15,9 @@ use tidewire_bus::{Participant, now_ns};
 use super::overview::{Overview, SavedRule};
 use super::{ServiceContext, ServiceOptions};
 use crate::alert::{Alert, NAME_LABEL, SUMMARY};
+use crate::cluster::ClusterMember;
 use crate::dispatch::Dispatcher;
 use crate::notification::Notification;
-use crate::receivers::Pauses;
 use crate::recording::Recording;
 use crate::rules::Rules;
 use crate::silence::Silence;
@@ -57,7 +57,9 @@ impl AlertWorker {
         let recording =
             Recording::of_server(&options.dir, options.open_engine, self.context.stop.clone());
         let state = open_state(&state_file);
-        let started = Dispatcher::start(self.rules(), recording, Pauses::default(), Some(state));
+        let member = options.cluster.map(ClusterMember::new);
+        let started =
+            Dispatcher::start(self.rules(), recording, options.pauses, Some(state), member);
         let mut dispatcher = match started {
             Ok(dispatcher) => dispatcher,
             Err(error) => {
@@ -69,13 +71,12 @@ impl AlertWorker {
         self.reconfigure(&mut dispatcher, silences, participant.as_ref());
 
         loop {
-            dispatcher.is_standby = (options.is_standby)();
             match dispatcher.round(participant.as_ref()) {
                 Some(changes) => {
                     changes.iter().for_each(log);
                     self.publish_overview(&dispatcher);
                 }
-                None => self.context.overview.lock().update_receivers(&dispatcher),
+                None => self.context.overview.lock().update_troubles(&dispatcher),
             }
             if let Some(participant) = &mut participant
                 && participant.follow_successor()
@@ -202,5 +203,5 @@ fn send_test(dispatcher: &Dispatcher) {
         starts: now_ns(),
         ..Alert::default()
     };
-    dispatcher.receivers.enqueue(&[alert.into()]);
+    dispatcher.receivers.send_test(alert.into());
 }

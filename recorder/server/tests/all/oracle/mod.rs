@@ -7,6 +7,7 @@
 //! `TIDEWIRE_ORACLE_SEED` is the first seed. With `TIDEWIRE_ORACLE_FOR`, such as `30m`, it
 //! continues with further ones.
 
+mod alerts;
 mod check;
 mod correction_cases;
 mod corrections;
@@ -24,7 +25,7 @@ mod world;
 mod writes;
 
 use node::Node;
-use runner::{Tracing, explore, run};
+use runner::{Tracing, explore, explore_with_alerts, run};
 use script::{
     DAY, Fault, HOUR, Key, START, Step, generate, generate_faulty, generate_lost_groups,
     generate_mixed, generate_sharded, on_each_node_in_turn, with_corrections,
@@ -77,6 +78,26 @@ fn groups_equal_the_model_on_a_seed_that_has_failed() {
 fn replicas_equal_the_model_and_each_other_after_faults() {
     let seeds = 1;
     explore(THREE_REPLICAS, seeds, generate_faulty);
+}
+
+#[test]
+fn a_receiver_that_fails_has_the_right_last_word_from_one_recorder() {
+    explore_with_alerts(Shape::Alone, |seed| {
+        let mut script = generate(seed, SCRIPT_STEPS);
+        // A backup does not have the state of alerts.
+        script.retain(|entry| !matches!(entry.step, Step::Restore));
+        script
+    });
+}
+
+#[test]
+fn a_receiver_that_fails_has_the_right_last_word_from_replicas_that_fail() {
+    explore_with_alerts(THREE_REPLICAS, generate_faulty);
+}
+
+#[test]
+fn a_receiver_that_fails_has_the_right_last_word_from_groups_that_come_and_go() {
+    explore_with_alerts(TWO_GROUPS, generate_sharded);
 }
 
 /// A replica got a new rollup from its peers before the setting, and took all times before its

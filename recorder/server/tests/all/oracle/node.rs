@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use tidewire_alert::service::AlertService;
 use tidewire_cluster::{Cluster, ClusterOptions, Extensions};
 use tidewire_idl::Sample;
 use tidewire_query::ShardWorker;
@@ -20,6 +21,7 @@ use tidewire_store::replication::{Captured, Samples};
 use tidewire_store::tables::{Retention, Rule};
 use tidewire_store::{Store, StoreError, StoreOptions, TopicMeta};
 
+use super::alerts::{Plant, start_service};
 use super::crash_point::CrashPoint;
 use super::script::{TABLES, TOPIC};
 
@@ -44,6 +46,7 @@ pub struct Response {
 pub struct Node {
     server: Server,
     worker: Option<ShardWorker>,
+    pub alerts: Option<AlertService>,
     pub rollup_builder: Builder,
     pub cluster: Option<Cluster>,
     pub store: Arc<Store>,
@@ -77,6 +80,8 @@ pub struct Environment {
     pub clock: AtomicI64,
     pub sharding: Arc<Mutex<Option<Sharding>>>,
     pub has_short_logs: bool,
+    /// With this, each recorder has an alert rule.
+    pub plant: Option<Plant>,
 }
 
 pub fn until(what: &str, done: impl FnMut() -> bool) {
@@ -124,7 +129,22 @@ impl OpenedNode {
         let server = Server::start(store.clone(), options).unwrap();
         let rollup_builder = Builder::new(store.clone(), Vec::new());
         let worker = ShardWorker::start(&store);
-        Node { server, worker, rollup_builder, cluster, store, clock, crash_point, dir, group }
+        let alerts = environment
+            .plant
+            .as_ref()
+            .map(|plant| start_service(&store, cluster.as_ref(), plant.webhook));
+        Node {
+            server,
+            worker,
+            alerts,
+            rollup_builder,
+            cluster,
+            store,
+            clock,
+            crash_point,
+            dir,
+            group,
+        }
     }
 }
 
@@ -198,9 +218,13 @@ impl Node {
     }
 
     fn stop(self, end_store: impl FnOnce(Store)) -> StoppedNode {
-        let Self { server, worker, rollup_builder, cluster, store, dir, group, .. } = self;
+        let Self { server, worker, alerts, rollup_builder, cluster, store, dir, group, .. } = self;
         let address = cluster.as_ref().map(Cluster::address);
         drop((server, worker, rollup_builder, cluster));
+        // Without its cluster it can neither send nor commit anything more, as after a crash.
+        if let Some(alerts) = alerts {
+            alerts.stop();
+        }
         until("the store is free", || Arc::strong_count(&store) == 1);
         end_store(Arc::into_inner(store).unwrap());
         StoppedNode { dir, group, address, join: None }

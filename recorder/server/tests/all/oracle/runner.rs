@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use super::alerts::Plant;
 use super::check;
 use super::script::{Script, ScriptStep, with_corrections};
 use super::world::{Shape, World};
@@ -28,7 +29,24 @@ pub struct Failure {
 
 /// Runs a script on new recorders.
 pub fn run(shape: Shape, script: &[ScriptStep], tracing: Tracing) -> Result<(), Failure> {
-    let mut world = World::new(shape);
+    run_in(&mut World::new(shape), script, tracing)
+}
+
+/// Runs the scripts of some seeds with alerts beside them. The times of their deliveries differ from
+/// run to run, so such a script is not shrunk.
+pub fn explore_with_alerts(shape: Shape, generate: fn(u64) -> Script) {
+    for seed in seeds(1) {
+        println!("seed {seed}");
+        let mut world = World::with_plant(shape, Some(Plant::new(seed)));
+        assert_eq!(run_in(&mut world, &generate(seed), Tracing::On), Ok(()), "seed {seed}");
+        assert_eq!(world.check_last_words(), Ok(()), "seed {seed}");
+        for node in world.nodes.drain(..) {
+            node.kill();
+        }
+    }
+}
+
+fn run_in(world: &mut World, script: &[ScriptStep], tracing: Tracing) -> Result<(), Failure> {
     for (number, ScriptStep { step, choice }) in script.iter().enumerate() {
         let node_index = *choice as usize % world.nodes.len();
         if tracing == Tracing::On {
@@ -37,7 +55,7 @@ pub fn run(shape: Shape, script: &[ScriptStep], tracing: Tracing) -> Result<(), 
         }
 
         let applied = world.apply(step, node_index);
-        let checked = applied.and_then(|()| compare_with_model(&mut world, node_index, *choice));
+        let checked = applied.and_then(|()| compare_with_model(world, node_index, *choice));
         if checked.is_err() && tracing == Tracing::On {
             world.root.disable_cleanup(true);
             println!("after step {number} the recordings are in {}", world.root.path().display());
@@ -60,19 +78,21 @@ fn compare_with_model(world: &mut World, node_index: usize, seed: u64) -> Result
     })
 }
 
-/// Runs the scripts of `seeds` seeds, or of as many as fit into `TIDEWIRE_ORACLE_FOR`. Panics with
-/// the shrunk script if one fails.
-pub fn explore(shape: Shape, seeds: u64, generate: fn(u64) -> Script) {
+/// `count` seeds, or as many as fit into `TIDEWIRE_ORACLE_FOR`.
+fn seeds(count: u64) -> impl Iterator<Item = u64> {
     let variable = |name| std::env::var(name).ok().filter(|text| !text.is_empty());
     let first = variable("TIDEWIRE_ORACLE_SEED").map_or(1, |text| text.parse().unwrap());
     let time_limit = variable("TIDEWIRE_ORACLE_FOR").map(|text| parse_duration(&text));
     let began = Instant::now();
-    let goes_on = |seed: &u64| match time_limit {
+    (first..).take_while(move |seed| match time_limit {
         Some(limit) => began.elapsed() < limit,
-        None => *seed < first + seeds,
-    };
+        None => *seed < first + count,
+    })
+}
 
-    for seed in (first..).take_while(goes_on) {
+/// Runs the scripts of some seeds. Panics with the shrunk script if one fails.
+pub fn explore(shape: Shape, seed_count: u64, generate: fn(u64) -> Script) {
+    for seed in seeds(seed_count) {
         let mut script = with_corrections(generate(seed), seed);
         println!("seed {seed}");
         if let Err(failure) = run(shape, &script, Tracing::On) {

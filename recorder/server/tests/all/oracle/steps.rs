@@ -20,6 +20,8 @@ const MIRRORED_TABLE: usize = 0;
 impl World {
     /// Applies a step through the node with this index.
     pub fn apply(&mut self, step: &Step, node_index: usize) -> Result<(), String> {
+        self.stir_plant(node_index)?;
+
         // A recorder counts rows in the volumes of others as expired once they are past their
         // retention. So the rollups get them first, as they would within seconds.
         let may_mark_volumes = match step {

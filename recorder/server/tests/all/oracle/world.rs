@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use super::alerts::Plant;
 use super::events::Events;
 use super::model::Model;
 use super::node::{Environment, Node, Settings, until};
@@ -49,6 +50,10 @@ pub fn error_text(error: impl ToString) -> String {
 
 impl World {
     pub fn new(shape: Shape) -> Self {
+        Self::with_plant(shape, None)
+    }
+
+    pub fn with_plant(shape: Shape, plant: Option<Plant>) -> Self {
         tidewire_tiers::install();
         let mut world = Self {
             nodes: Vec::new(),
@@ -57,6 +62,7 @@ impl World {
                 clock: AtomicI64::new(START),
                 sharding: Arc::default(),
                 has_short_logs: matches!(shape, Shape::ShortLogs),
+                plant,
             },
             model: Model::default(),
             events: Events::default(),
