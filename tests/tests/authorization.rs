@@ -119,7 +119,7 @@ fn requests() -> Vec<Request> {
     let collectd = r#"[{"values": [1], "dstypes": ["gauge"], "dsnames": ["value"], "time": 1, "host": "a", "plugin": "secret", "type": "t"}]"#;
     let flux = r#"from(bucket: "tidewire") |> range(start: 0)"#;
 
-    let routes: [(Needs, &str, &str, &[u8]); 61] = [
+    let routes: [(Needs, &str, &str, &[u8]); 63] = [
         // Monitoring.
         (Needs::Nothing, "GET /ping", PLAIN, b""),
         (Needs::Nothing, "GET /health", PLAIN, b""),
@@ -133,7 +133,7 @@ fn requests() -> Vec<Request> {
         (Needs::Admin, "PUT /api/v1/alerts/rules?name=made", PLAIN, b"query: SELECT 1"),
         (Needs::Admin, "DELETE /api/v1/alerts/rules?name=kept", PLAIN, b""),
         (Needs::Admin, "POST /api/v1/alerts/test", PLAIN, b""),
-        (Needs::Write, "POST /api/v1/alerts/silences", JSON, br#"{"labels": {}, "for": "1h"}"#),
+        (Needs::Admin, "POST /api/v1/alerts/silences", JSON, br#"{"labels": {}, "for": "1h"}"#),
         // This needs the id of a silence: `tests/dashboard/notifications.py` tries it with a real
         // one.
         (Needs::Admin, "DELETE /api/v1/alerts/silences?id=a", PLAIN, b""),
@@ -155,6 +155,8 @@ fn requests() -> Vec<Request> {
         (Needs::Read, "GET /api/v1/schema", PLAIN, b""),
         (Needs::Read, "GET /api/v1/schema/tags", PLAIN, b""),
         (Needs::Read, "GET /api/v1/graph", PLAIN, b""),
+        (Needs::Read, "GET /api/v1/problems", PLAIN, b""),
+        (Needs::Read, "GET /api/v1/alerts/spans", PLAIN, b""),
         (Needs::Read, "GET /api/v1/incidents", PLAIN, b""),
         (
             Needs::Write,

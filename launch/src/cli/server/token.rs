@@ -44,8 +44,11 @@ pub struct Add {
     /// Tables that it may write; without a name all
     #[arg(long, value_name = "TABLE", num_args = 0..=1, default_missing_value = "*")]
     pub write: Vec<String>,
+    /// Allow it to silence alerts, and to end silences
+    #[arg(long)]
+    pub silence: bool,
     /// Allow everything, also to create, drop and delete
-    #[arg(long, conflicts_with_all = ["read", "write"])]
+    #[arg(long, conflicts_with_all = ["read", "write", "silence"])]
     pub admin: bool,
     #[command(flatten)]
     pub folder: Folder,
@@ -80,7 +83,7 @@ fn open_or_create(folder: &Folder) -> anyhow::Result<Tokens> {
 
 fn add(args: &Add, json: bool) -> anyhow::Result<()> {
     let scope = Scope { read: args.read.clone(), write: args.write.clone(), admin: args.admin };
-    if scope == Scope::default() {
+    if scope == Scope::default() && !args.silence {
         return Err(Usage(
             "specify the token's permissions: --read, --write, both, or --admin".into(),
         )
@@ -94,7 +97,15 @@ fn add(args: &Add, json: bool) -> anyhow::Result<()> {
         }
     }
 
-    let secret = open_or_create(&args.folder)?.add(&args.name, scope)?;
+    let tokens = open_or_create(&args.folder)?;
+    let secret = if args.silence {
+        tokens.add_silencing(&args.name, scope)?
+    } else {
+        tokens.add(&args.name, scope)?
+    };
+    if !args.silence && args.write.iter().any(|table| table == "alert") {
+        output::note("note: to silence alerts, a token needs --silence");
+    }
     if json {
         return output::json(&json!({ "name": args.name, "token": secret }));
     }
@@ -120,10 +131,11 @@ fn list(folder: &Folder, json: bool) -> anyhow::Result<()> {
         let scope = &token.scope;
         let tables =
             |patterns: &[String]| if scope.admin { "*".to_owned() } else { patterns.join(", ") };
-        let admin = if scope.admin { "yes" } else { "" };
-        vec![token.name.clone(), tables(&scope.read), tables(&scope.write), admin.to_owned()]
+        let yes = |is_allowed: bool| if is_allowed { "yes" } else { "" }.to_owned();
+        let (admin, silences) = (yes(scope.admin), yes(token.may_silence()));
+        vec![token.name.clone(), tables(&scope.read), tables(&scope.write), admin, silences]
     });
-    output::print(&output::table(&["NAME", "READS", "WRITES", "ADMIN"], rows));
+    output::print(&output::table(&["NAME", "READS", "WRITES", "ADMIN", "SILENCES"], rows));
     Ok(())
 }
 
@@ -134,6 +146,7 @@ fn token_json(token: &Token) -> serde_json::Value {
         "read": token.scope.read,
         "write": token.scope.write,
         "admin": token.scope.admin,
+        "silence": token.may_silence(),
     })
 }
 

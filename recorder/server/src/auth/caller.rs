@@ -67,6 +67,10 @@ impl Caller {
         self.scope.may_write(table)
     }
 
+    pub fn may_silence(&self) -> bool {
+        self.token.as_ref().map_or(self.scope.admin, |watched| watched.token.may_silence())
+    }
+
     /// Whether it may read every topic and table.
     pub fn reads_all(&self) -> bool {
         self.scope.admin || self.scope.read.iter().any(|pattern| pattern == "*")

@@ -65,6 +65,16 @@ pub struct Token {
     pub scope: Scope,
     /// SHA-256 of its secret, in hexadecimal.
     hash: String,
+    /// Whether it may silence alerts. A token from before that right does not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    silence: Option<bool>,
+}
+
+impl Token {
+    /// Whether it may add and end the silences of alerts.
+    pub fn may_silence(&self) -> bool {
+        self.scope.admin || self.silence.unwrap_or_else(|| self.scope.may_write("alert"))
+    }
 }
 
 /// What a token allows. Names of topics and tables are patterns, in which `*` is a wildcard.
@@ -285,10 +295,22 @@ impl Tokens {
     /// # Errors
     /// The name is taken or invalid, the scope is empty, or the file cannot be changed.
     pub fn add(&self, name: &str, scope: Scope) -> Result<String, TokenError> {
+        self.insert(name, scope, false)
+    }
+
+    /// Like [`Self::add`], for a token that may also silence alerts.
+    ///
+    /// # Errors
+    /// The name is invalid or taken, or the file cannot be changed.
+    pub fn add_silencing(&self, name: &str, scope: Scope) -> Result<String, TokenError> {
+        self.insert(name, scope, true)
+    }
+
+    fn insert(&self, name: &str, scope: Scope, may_silence: bool) -> Result<String, TokenError> {
         if name.trim().is_empty() || name.chars().any(char::is_control) {
             return Err(TokenError::Name(name.to_owned()));
         }
-        if !scope.admin && scope.read.is_empty() && scope.write.is_empty() {
+        if scope == Scope::default() && !may_silence {
             return Err(TokenError::Useless(name.to_owned()));
         }
 
@@ -300,7 +322,13 @@ impl Tokens {
 
         let secret = format!("{PREFIX}{}", hex(&rand::random::<[u8; SECRET_BYTES]>()));
         let created = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        list.tokens.push(Token { name: name.to_owned(), created, scope, hash: hash(&secret) });
+        list.tokens.push(Token {
+            name: name.to_owned(),
+            created,
+            scope,
+            hash: hash(&secret),
+            silence: Some(may_silence),
+        });
         self.replace(&list)?;
         Ok(secret)
     }
