@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tidewire_store::files::{Files, OsFiles, replace};
 use tidewire_yaml::{Source, Unreadable};
 
-use super::{BoardError, MAX_BOARD_BYTES, NamedBoard, parse};
+use super::{BoardError, MAX_BOARD_BYTES, NamedBoard};
 use crate::api_error::ApiError;
 use tidewire_store::documents::{Collection, DocumentsError};
 
@@ -38,7 +38,7 @@ fn has_board_extension(path: &Path) -> bool {
 
 fn read(path: &Path) -> NamedBoard {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
-    NamedBoard::new(&name, source(path).and_then(|source| parse(&source)))
+    NamedBoard::read(&name, source(path))
 }
 
 pub fn source(path: &Path) -> Result<Arc<Source>, BoardError> {

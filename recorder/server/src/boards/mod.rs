@@ -25,10 +25,12 @@ mod values;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
-use tidewire_yaml::Problem;
+use sha2::{Digest, Sha256};
+use tidewire_yaml::{Problem, Source};
 
 use panel::Panel;
 
@@ -176,11 +178,20 @@ pub struct NamedBoard {
     /// Why the file is not a valid board.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// This changes with the text. `If-Match` names it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
 }
 
 impl NamedBoard {
-    pub fn new(name: &str, board: Result<Board, BoardError>) -> Self {
+    pub fn read(name: &str, source: Result<Arc<Source>, BoardError>) -> Self {
+        let version = source.as_deref().ok().map(version_of);
+        let board = source.and_then(|source| parse(&source));
         let error = board.as_ref().err().map(BoardError::to_string);
-        Self { name: name.to_owned(), board: board.ok(), error }
+        Self { name: name.to_owned(), board: board.ok(), error, version }
     }
+}
+
+pub fn version_of(source: &Source) -> String {
+    tidewire_text::hex(&Sha256::digest(&source.text)[..8])
 }

@@ -14,8 +14,8 @@ use super::FieldSelection;
 use super::axes::{self, Axes};
 use super::values::{number, one_of, text};
 
-const PANEL_KEYS: [&str; 8] =
-    ["type", "title", "grid", "rank", "thresholds", "axes", "sql", "series"];
+const PANEL_KEYS: [&str; 9] =
+    ["type", "title", "grid", "draw", "rank", "thresholds", "axes", "sql", "series"];
 const SERIES_KEYS: [&str; 5] = ["table", "fields", "tags", "axis", "unit"];
 const EXAMPLE: &str = "write `{table: NAME, fields: [NAME]}`";
 
@@ -45,6 +45,9 @@ pub struct Panel {
     title: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     grid: Option<Grid>,
+    /// How values are joined, if the dashboard is not to choose that by their look.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    draw: Option<&'static str>,
     /// Which series to draw if there are too many.
     #[serde(skip_serializing_if = "Option::is_none")]
     rank: Option<&'static str>,
@@ -133,12 +136,14 @@ impl Panel {
     fn parse_map(node: &Node, problems: &mut Problems) -> Option<Self> {
         let fields = problems.fields(node, "a chart", &[&SERIES_KEYS[..], &PANEL_KEYS].concat())?;
         let kind = fields.get("type").and_then(|node| one_of(node, "type", &TYPES, problems));
+        let shapes = ["line", "steps", "bars"];
         let ranks = ["unusual", "highest", "lowest"];
         let thresholds = fields.get("thresholds").map(|node| node.list()).unwrap_or_default();
         let mut panel = Self {
             kind: kind.map(PanelType).unwrap_or_default(),
             title: fields.get("title").and_then(|node| text(node, "a title", problems)),
             grid: fields.get("grid").and_then(|node| parse_grid(node, problems)),
+            draw: fields.get("draw").and_then(|node| one_of(node, "draw", &shapes, problems)),
             rank: fields.get("rank").and_then(|node| one_of(node, "rank", &ranks, problems)),
             thresholds: thresholds
                 .iter()

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use tidewire_yaml::Source;
 
-use super::{NamedBoard, parse};
+use super::{NamedBoard, version_of};
 use crate::api_error::ApiError;
 use tidewire_store::documents::{Collection, Documents};
 
@@ -49,13 +49,14 @@ impl SavedBoards {
         let mut boards = Vec::new();
         for (name, text) in self.0.all(Collection::Boards)? {
             let source = Source::new(&format!("{name}.yaml"), &text);
-            boards.push(NamedBoard::new(&name, parse(&source)));
+            boards.push(NamedBoard::read(&name, Ok(source)));
         }
         Ok(boards)
     }
 
-    pub(crate) fn has(&self, name: &str) -> Result<bool, ApiError> {
-        Ok(self.0.get(Collection::Boards, name)?.is_some())
+    /// The version of a board, if it exists.
+    pub(crate) fn version(&self, name: &str) -> Result<Option<String>, ApiError> {
+        Ok(self.0.get(Collection::Boards, name)?.map(|text| version_of(&Source::new(name, &text))))
     }
 
     pub(crate) fn save(&self, name: &str, text: &str) -> Result<(), ApiError> {

@@ -5,6 +5,8 @@
 
 use axum::extract::Request;
 use axum::response::Response;
+use hyper::HeaderMap;
+use hyper::header::IF_MATCH;
 use parking_lot::Mutex;
 use tidewire_yaml::Source;
 
@@ -15,14 +17,53 @@ use crate::context::ServerContext;
 use crate::request::{Parameters, RequestBody, must_be_new};
 use crate::response;
 
-/// Makes the check of `If-None-Match` and the change one step.
+/// Makes the check of a [`Precondition`] and the change one step.
 static CHANGING: Mutex<()> = Mutex::new(());
+
+/// What a `PUT` expects of the board that it would replace.
+enum Precondition {
+    None,
+    Absent,
+    /// It has one of these versions. `*` stands for any.
+    Version(Vec<String>),
+}
+
+impl Precondition {
+    fn of(headers: &HeaderMap) -> Self {
+        if must_be_new(headers) {
+            return Self::Absent;
+        }
+        let Some(tags) = headers.get(IF_MATCH) else { return Self::None };
+        let tags = tags.to_str().unwrap_or_default().split(',');
+        Self::Version(tags.map(|tag| tag.trim().trim_matches('"').to_owned()).collect())
+    }
+
+    fn check(&self, name: &str, current: Option<&str>) -> Result<(), ApiError> {
+        let text = match (self, current) {
+            (Self::Absent, Some(_)) => {
+                format!("there is a board {name:?} already: choose another name")
+            }
+            (Self::Version(_), None) => {
+                format!("the board {name:?} has been deleted meanwhile: save it as a new one")
+            }
+            (Self::Version(known), Some(current))
+                if !known.iter().any(|tag| tag == current || tag == "*") =>
+            {
+                format!(
+                    "the board {name:?} has been changed meanwhile: save yours under another name"
+                )
+            }
+            _ => return Ok(()),
+        };
+        Err(ApiError::new(412, text))
+    }
+}
 
 /// Lists the boards in the server's boards folder and in the recording.
 #[utoipa::path(
     get, path = "/api/v1/boards", tag = "server", operation_id = "boards",
     responses(
-        (status = 200, description = "An array of objects with `name`, and `board` or `error`.", content_type = "application/json"),
+        (status = 200, description = "An array of objects with `name`, `version`, and `board` or `error`.", content_type = "application/json"),
         (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
         (status = "5XX", description = "The folder cannot be read.", content_type = "application/json"),
     )
@@ -65,9 +106,10 @@ pub async fn post(
     params(
         ("name" = String, Query, description = "The board's name."),
         ("If-None-Match" = Option<String>, Header, description = "`*` gives status 412 if the board exists."),
+        ("If-Match" = Option<String>, Header, description = "The `version` that was read. It gives status 412 if the board has changed since."),
     ),
     request_body(content = String, content_type = "application/yaml", description = "The file."),
-    responses((status = 200, description = "An object with `name` and `board`.", content_type = "application/json"), ApiError)
+    responses((status = 200, description = "An object with `name`, `version` and `board`.", content_type = "application/json"), ApiError)
 )]
 pub async fn put(
     Authorized { context, caller, .. }: Authorized<BoardAdmin>,
@@ -75,15 +117,16 @@ pub async fn put(
     request: Request,
 ) -> Result<Response, ApiError> {
     let name = parameters.file_name("pumps")?.to_owned();
-    let must_be_new = must_be_new(request.headers());
+    let precondition = Precondition::of(request.headers());
     let body = context.read_body(request).await?;
     let permit = context.write_limiter.acquire().await?;
     let save = move || {
         let text = board_text(body)?;
         let mut board = parse(&name, &text)?;
-        save_board(&context, &name, &text, must_be_new)?;
+        save_board(&context, &name, &text, &precondition)?;
         board.resolve_ros_names(topic_lookup(&context, &caller));
-        Ok(response::json(&NamedBoard::new(&name, Ok(board))))
+        let version = Some(boards::version_of(&Source::new(&name, &text)));
+        Ok(response::json(&NamedBoard { name, board: Some(board), error: None, version }))
     };
     permit.run_blocking(save).await?
 }
@@ -142,19 +185,20 @@ fn save_board(
     context: &ServerContext,
     name: &str,
     text: &str,
-    must_be_new: bool,
+    precondition: &Precondition,
 ) -> Result<(), ApiError> {
     let folder = context.options.boards.as_deref();
     let saved = SavedBoards::of(context.store.dir());
 
     let _changing = CHANGING.lock();
-    if must_be_new {
-        let is_file = folder.is_some_and(|folder| !folder::files(folder, name).is_empty());
-        if is_file || saved.has(name)? {
-            let text = format!("there is a board {name:?} already: choose another name");
-            return Err(ApiError::new(412, text));
-        }
-    }
+    let current = match folder.and_then(|folder| folder::files(folder, name).into_iter().next()) {
+        // A file that cannot be read has no version that a client could name.
+        Some(file) => Some(
+            folder::source(&file).map(|source| boards::version_of(&source)).unwrap_or_default(),
+        ),
+        None => saved.version(name)?,
+    };
+    precondition.check(name, current.as_deref())?;
     match folder {
         Some(folder) => folder::save(folder, name, text),
         None => saved.save(name, text),
