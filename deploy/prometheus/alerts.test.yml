@@ -22,3 +22,20 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations: {summary: a cannot reach all recorders of its group. See tidewire cluster status}
+
+  - interval: 1m
+    input_series:
+      - {series: 'tidewire_problems{instance="a", kind="broker", severity="warn"}', values: 0 1+0x10}
+      - {series: 'tidewire_problems{instance="a", kind="backup", severity="warn"}', values: 0+0x10}
+      - {series: 'tidewire_problems{instance="a", kind="firing_alert", severity="notice"}', values: 2+0x10}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: TidewireProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: broker}
+            exp_annotations: {summary: a has a problem of the kind broker. Its /health says what}
+      - eval_time: 4m
+        alertname: TidewireNotice
+        exp_alerts:
+          - exp_labels: {severity: info, instance: a, kind: firing_alert}
+            exp_annotations: {summary: a reports firing_alert. Its /health says what}

@@ -95,3 +95,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A second robot calls itself {{ $labels.robot }}, and is refused"
+
+      # These two cover all that /health and the Overview list, except for the kinds that have a rule above.
+      - alert: TidewireProblem
+        expr: tidewire_problems{severity="warn", kind!~"damage|background_work|lost_samples"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a problem of the kind {{ $labels.kind }}. Its /health says what"
+
+      - alert: TidewireNotice
+        expr: tidewire_problems{severity="notice", kind!="robot"} > 0
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.kind }}. Its /health says what"

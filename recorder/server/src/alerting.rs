@@ -13,14 +13,14 @@ use serde_json::Value;
 
 use crate::api_error::ApiError;
 use crate::context::ServerContext;
-use crate::metrics::Metric;
+use crate::trouble::Monitored;
 use tidewire_store::documents::{Collection, Documents};
 
 /// How soon the changes of another recorder take effect.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Evaluates alert rules. Its methods may block.
-pub trait Alerting: Send + Sync {
+pub trait Alerting: Monitored {
     /// Checks the YAML of one rule.
     ///
     /// # Errors
@@ -36,11 +36,8 @@ pub trait Alerting: Send + Sync {
     /// Queues a test notification for the receivers.
     fn send_test(&self);
 
-    /// Returns the evaluator's metrics, for `/metrics`.
-    fn metrics(&self) -> Vec<Metric>;
-
-    /// Returns what keeps alerts from reaching people, for `/health`.
-    fn warnings(&self) -> Vec<String>;
+    /// Returns an array of the times in which alerts have fired, for `/api/v1/alerts/spans`.
+    fn spans(&self) -> Value;
 
     /// Ends the evaluation. The server calls this when it shuts down.
     fn stop(&self);

@@ -26,6 +26,7 @@ use crate::peers::with_peers;
 use crate::query_registry::QueryRegistry;
 use crate::request::RequestBody;
 use crate::shutdown::Shutdown;
+use crate::trouble::RecentCounts;
 use crate::{ServerError, ServerOptions, grpc};
 use tidewire_store::documents::Documents;
 
@@ -51,6 +52,7 @@ pub struct ServerContext {
     /// The values that Flight SQL clients have bound to prepared statements.
     pub flight_bindings: grpc::StatementBindings,
     pub metrics: HttpMetrics,
+    pub(crate) recent_counts: RecentCounts,
     /// The open incidents of each robot, as they were last counted.
     pub open_incidents: parking_lot::Mutex<std::collections::HashMap<String, u64>>,
     pub write_limiter: Limiter,
@@ -86,6 +88,7 @@ impl ServerContext {
             idempotency_keys: IdempotencyKeys::new(store.clone()),
             flight_bindings: grpc::StatementBindings::default(),
             metrics: HttpMetrics::default(),
+            recent_counts: RecentCounts::default(),
             open_incidents: Default::default(),
             live_hub: LiveHub::new(&store, options.max_live_rows),
             store,

@@ -15,6 +15,7 @@ use crate::alerting::Alerting;
 use crate::bus::Bus;
 use crate::fleet::Fleet;
 use crate::groups::GroupName;
+use crate::trouble::Monitored;
 
 /// Returns the unit of a row table's field.
 pub type Units = Box<dyn Fn(&TableName, &str) -> Option<String> + Send + Sync>;
@@ -39,12 +40,20 @@ pub struct Embedding {
     pub bus: Option<Arc<dyn Bus>>,
     /// Evaluates alert rules.
     pub alerting: Option<Arc<dyn Alerting>>,
+    /// The sources of data and other parts that run beside the server.
+    pub parts: Vec<Arc<dyn Monitored>>,
     pub units: Option<Units>,
     pub snapshots: Option<FindSnapshots>,
     pub fleet: Option<Arc<dyn Fleet>>,
 }
 
 impl Embedding {
+    /// Everything that adds to the server's metrics and troubles.
+    pub fn monitored(&self) -> impl Iterator<Item = &dyn Monitored> {
+        let alerting = self.alerting.as_deref().map(|alerting| alerting as &dyn Monitored);
+        self.parts.iter().map(|part| &**part).chain(alerting)
+    }
+
     /// The server's cluster. A program that calls `Server::start` has told only the store of it.
     pub fn cluster_of(&self, store: &Store) -> Option<ClusterServices> {
         self.cluster.clone().or_else(|| store.attached_cluster())

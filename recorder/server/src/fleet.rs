@@ -202,6 +202,27 @@ pub(crate) fn metrics(context: &ServerContext) -> Vec<Metric> {
     metrics
 }
 
+/// What is wrong with the robots. It blocks.
+pub(crate) fn troubles(context: &ServerContext) -> Vec<String> {
+    const AWAY_AFTER_NS: i64 = 600_000_000_000;
+    const LOW_DISK_BYTES: u64 = 500_000_000;
+
+    let robots = context.embedding.fleet.as_ref().and_then(|fleet| fleet.robots().ok());
+    let mut troubles = Vec::new();
+    for Robot { robot, last_contact_ns, free_bytes, twins, .. } in robots.unwrap_or_default() {
+        if last_contact_ns.is_some_and(|time| now_ns().saturating_sub(time) > AWAY_AFTER_NS) {
+            troubles.push(format!("robot {robot} has not been heard for over ten minutes"));
+        }
+        if free_bytes.is_some_and(|free| free < LOW_DISK_BYTES) {
+            troubles.push(format!("robot {robot} has less than 500 MB free"));
+        }
+        if twins > 0 {
+            troubles.push(format!("a second robot calls itself {robot}, and is refused"));
+        }
+    }
+    troubles
+}
+
 /// Writes the robots' rows. It never returns, unless the server has no fleet.
 pub(crate) async fn keep_table(context: Arc<ServerContext>) {
     let mut is_failing = false;

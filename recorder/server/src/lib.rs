@@ -72,6 +72,8 @@ mod server;
 mod shutdown;
 mod streaming;
 mod tls;
+#[doc(hidden)]
+pub mod trouble;
 mod viewer;
 mod write_path;
 

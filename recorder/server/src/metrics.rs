@@ -116,6 +116,8 @@ const ROUTES: &[&str] = &[
     "/api/v1/incidents",
     "/api/v1/incidents/review",
     "/api/v1/alerts",
+    "/api/v1/alerts/spans",
+    "/api/v1/problems",
     "/api/v1/graph",
     "/api/v1/import",
     "/api/v1/recording.rrd",

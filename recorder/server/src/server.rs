@@ -119,6 +119,13 @@ impl Listener {
         self
     }
 
+    /// Adds the metrics and the troubles of these parts to those of the server.
+    #[doc(hidden)]
+    pub fn with_parts(mut self, parts: Vec<Arc<dyn crate::trouble::Monitored>>) -> Self {
+        self.embedding.parts = parts;
+        self
+    }
+
     /// Names the units of the fields of row tables, for `/api/v1/schema`.
     #[doc(hidden)]
     pub fn with_units(
@@ -229,6 +236,7 @@ fn run_until_shutdown(
     let slots = ConnectionSlots::new(max_connections);
     runtime.spawn(app.clone().watch_tokens());
     runtime.spawn(alerting::watch(app.context()));
+    runtime.spawn(crate::trouble::watch_counts(app.context()));
     runtime.spawn(crate::fleet::keep_table(app.context()));
 
     runtime.block_on(async {

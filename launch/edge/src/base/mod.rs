@@ -12,6 +12,7 @@ pub mod late_network;
 mod logging;
 pub mod memory;
 pub mod neighbour;
+pub mod node_trouble;
 pub mod output;
 pub(crate) mod owner;
 pub mod process;

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use tidewire_graph::Class;
 use tidewire_resources::Step;
 
+use super::node_trouble::NodeTrouble;
+
 /// All nodes of a launch file, and the latest steps of the resource manager.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Neighbourhood {
@@ -50,6 +52,7 @@ pub struct Neighbour {
     pub reads: BTreeMap<String, Option<u64>>,
     /// Only anomaly detectors have this.
     pub detector: Option<Detector>,
+    pub troubles: Vec<NodeTrouble>,
 }
 
 /// How well a detector keeps up with its topics.

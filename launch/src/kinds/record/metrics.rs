@@ -1,33 +1,29 @@
-//! Turns a recorder's counters into metrics for `/metrics`.
+//! Turns a recorder's counters into metrics and troubles.
 
 use std::sync::{Arc, OnceLock};
 
 use tidewire_capture::{StatsHandle, TopicStats};
-use tidewire_edge::base::Counts;
+use tidewire_edge::base::output;
 use tidewire_edge::kinds::record::plausible;
-use tidewire_server::{Metric, MetricSource};
+use tidewire_server::Metric;
+use tidewire_server::trouble::{Monitored, Trouble, TroubleKind};
 
-use crate::kinds::shared::metrics::{self, label};
-use crate::kinds::shared::rules::RowRules;
+use crate::kinds::shared::metrics::label;
 
-/// The node's part of `/metrics`. The metrics of topics appear once `recorder` is set.
-pub fn source(
-    recorder: &Arc<OnceLock<StatsHandle>>,
-    counts: &Counts,
-    rules: &RowRules,
-) -> MetricSource {
-    let recorder = recorder.clone();
-    let counts = counts.clone();
-    let rules = rules.clone();
-    MetricSource::new(move || {
-        let mut metrics = Vec::new();
-        if let Some(recorder) = recorder.get() {
-            let topics = recorder.get().topics;
-            metrics.extend(topics.iter().flat_map(topic_metrics));
-            metrics.extend(topics.iter().flat_map(latency_metrics));
-        }
-        metrics.extend(metrics::of_nodes(&counts.neighbours()));
-        metrics.extend(rules.metrics());
+/// The topics that a recorder reads from the bus. They are known once it has started.
+pub struct RecordedTopics(pub Arc<OnceLock<StatsHandle>>);
+
+impl RecordedTopics {
+    fn topics(&self) -> Vec<TopicStats> {
+        self.0.get().map(|recorder| recorder.get().topics).unwrap_or_default()
+    }
+}
+
+impl Monitored for RecordedTopics {
+    fn metrics(&self) -> Vec<Metric> {
+        let topics = self.topics();
+        let mut metrics: Vec<Metric> = topics.iter().flat_map(topic_metrics).collect();
+        metrics.extend(topics.iter().flat_map(latency_metrics));
         metrics.push(Metric {
             name: "queued_bytes",
             help: "Memory that holds samples on their way to the disk",
@@ -35,7 +31,17 @@ pub fn source(
             value: tidewire_memory::used() as f64,
         });
         metrics
-    })
+    }
+
+    fn troubles(&self) -> Vec<Trouble> {
+        let troubles =
+            self.topics().into_iter().filter_map(|TopicStats { topic, lost, .. }| {
+                Trouble::counted(TroubleKind::LostSamples, &topic, lost, || {
+                    format!("topic {topic} has lost {}", output::number(lost, "sample"))
+                })
+            });
+        troubles.collect()
+    }
 }
 
 fn topic_metrics(topic: &TopicStats) -> [Metric; 3] {

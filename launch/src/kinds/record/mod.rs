@@ -13,12 +13,14 @@ use tidewire_detect::incident;
 use tidewire_edge::base::{NodeSpec, Usage};
 use tidewire_edge::kinds::kind::NodeKind;
 use tidewire_edge::kinds::record::{self, Details, Params, RecorderView};
+use tidewire_server::trouble::Monitored;
 use tidewire_store::Store;
 
 use self::dashboard::RecorderBus;
 use super::shared::cluster;
 use super::shared::database::{self, Database, DatabaseConfig};
 use super::shared::http::HttpServer;
+use super::shared::metrics::LaunchedNodes;
 use super::shared::policy::StoragePolicy;
 
 pub static KIND: NodeKind = {
@@ -74,10 +76,13 @@ impl record::Database for ServedDatabase {
             incident_qos: incident::qos(recorder.profile, incident::TOPIC),
             ros: Default::default(),
         };
-        let metrics =
-            metrics::source(recorder.stats, recorder.counts, &self.database.settings.rules);
+        let parts: Vec<Arc<dyn Monitored>> = vec![
+            Arc::new(metrics::RecordedTopics(recorder.stats.clone())),
+            Arc::new(LaunchedNodes(recorder.counts.clone())),
+            Arc::new(self.database.settings.rules.clone()),
+        ];
         let listener = listener.on_bus(recorder.participant, bus);
-        self.server = Some(listener.serve(&self.database.store, metrics)?);
+        self.server = Some(listener.serve(&self.database.store, parts)?);
         Ok(())
     }
 

@@ -19,6 +19,7 @@ use tidewire_idl::{Sample, SampleInfo};
 use tidewire_ingress::mqtt::{MqttOptions, RowStore, StoredRow, run_into_store};
 use tidewire_ingress::{IngressError, IngressOptions, IngressStats, Reason, Reject};
 use tidewire_server::Metric;
+use tidewire_server::trouble::{Monitored, Trouble, TroubleKind};
 use tidewire_store::{Store, TableName};
 
 use crate::kinds::shared::metrics::label;
@@ -35,7 +36,7 @@ params::declare! {
         /// Store the messages of this broker: mqtt://HOST/FILTER or mqtts://… (repeatable)
         #[arg(long, value_name = "URL")]
         pub mqtt: Vec<String> => optional(List(&Text)),
-        /// CA certificates (PEM) for the broker [default: the system's]
+        /// CA certificates (PEM) for the broker [default: the system's and the public ones]
         #[arg(long, value_name = "FILE")]
         pub ca_file: Option<PathBuf> => optional(InputFile),
         /// Maximum bytes of an MQTT payload [default: 1MiB]
@@ -137,8 +138,10 @@ impl Subscription {
         report.details["mqtt"] = json!(brokers);
         report.details["mqtt_notes"] = json!(notes);
     }
+}
 
-    pub fn metrics(&self) -> Vec<Metric> {
+impl Monitored for Subscription {
+    fn metrics(&self) -> Vec<Metric> {
         let mut metrics = Vec::new();
         // A server has no other endpoints than its brokers, so the two lists correspond.
         for (broker, endpoint) in self.stats.brokers().iter().zip(self.stats.endpoints()) {
@@ -165,6 +168,23 @@ impl Subscription {
             }
         }
         metrics
+    }
+
+    fn troubles(&self) -> Vec<Trouble> {
+        let mut troubles = Vec::new();
+        for (broker, endpoint) in self.stats.brokers().iter().zip(self.stats.endpoints()) {
+            let name = &broker.broker;
+            let text =
+                broker.problem.as_ref().map(|problem| format!("MQTT broker {name}: {problem}"));
+            troubles.extend(text.map(|text| Trouble::new(TroubleKind::Broker, text)));
+
+            let refused = endpoint.rejected.values().sum();
+            troubles.extend(Trouble::counted(TroubleKind::RefusedMessages, name, refused, || {
+                let (received, why) = (endpoint.received, &endpoint.last_problem);
+                format!("{refused} of {received} messages from {name} were refused in whole or in part; the last: {why}")
+            }));
+        }
+        troubles
     }
 }
 

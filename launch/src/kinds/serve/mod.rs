@@ -11,6 +11,7 @@ mod report;
 use std::net::{SocketAddr, TcpListener};
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::{Context, bail};
 use serde::Deserialize;
@@ -28,12 +29,14 @@ use tidewire_edge::kinds::shared::cluster::ClusterParams;
 use tidewire_edge::kinds::shared::retention::RetentionParams;
 use tidewire_edge::kinds::shared::store::{self, AfterClose};
 use tidewire_graph::Class;
+use tidewire_server::trouble::Monitored;
 use tidewire_store::store::disk_bytes;
 
 use self::brokers::{BrokerParams, Subscription};
 use self::report::{ServerReporter, StoreStats};
 use super::shared::cluster;
 use super::shared::database::{self, Database, DatabaseConfig};
+use super::shared::metrics::LaunchedNodes;
 use super::shared::policy::StoragePolicy;
 
 pub static KIND: NodeKind = NodeKind {
@@ -162,9 +165,12 @@ fn serve(
 
     let Database { listener, settings, store, cluster, background } =
         database::open(spec, params.database_config(address, policy))?;
-    let metrics =
-        report::metric_source(counts.clone(), settings.rules.clone(), subscription.clone());
-    let server = listener.context("no address is bound")?.serve(&store, metrics)?;
+    let mut parts: Vec<Arc<dyn Monitored>> =
+        vec![Arc::new(LaunchedNodes(counts.clone())), Arc::new(settings.rules.clone())];
+    if let Some(subscription) = &subscription {
+        parts.push(Arc::new(subscription.clone()));
+    }
+    let server = listener.context("no address is bound")?.serve(&store, parts)?;
     // A reopened recording is served on the same port.
     params.http = Some(HttpAddress(server.inner.address()));
 

@@ -1,5 +1,4 @@
-//! Turns the state of a server into its report for the launcher or the terminal, and into metrics
-//! for `/metrics`.
+//! Turns the state of a server into its report for the launcher or the terminal.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -10,12 +9,11 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidewire_cluster::View;
 use tidewire_edge::base::{Counts, Report, output};
-use tidewire_server::MetricSource;
 use tidewire_store::Store;
 
 use super::brokers::Subscription;
+use crate::kinds::shared::cluster;
 use crate::kinds::shared::rules::RowRules;
-use crate::kinds::shared::{cluster, metrics};
 
 /// Measuring a store walks over its files, so it is done at most this often.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,18 +77,6 @@ impl ServerReporter {
         }
         report
     }
-}
-
-/// The node's part of `/metrics`.
-pub fn metric_source(
-    counts: Counts,
-    rules: RowRules,
-    subscription: Option<Subscription>,
-) -> MetricSource {
-    MetricSource::new(move || {
-        let broker_metrics = subscription.as_ref().map(Subscription::metrics).unwrap_or_default();
-        [metrics::of_nodes(&counts.neighbours()), rules.metrics(), broker_metrics].concat()
-    })
 }
 
 #[derive(Clone)]

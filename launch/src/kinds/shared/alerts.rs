@@ -1,15 +1,12 @@
 //! Plugs the alert service of `tidewire_alert` into the HTTP server of a recording, which knows it
 //! only as the trait [`Alerting`].
-//!
-//! Each recorder of a cluster runs the service, but normally only one sends notifications: the
-//! leader of the group that coordinates the shards. The others are on "standby".
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use tidewire_alert::service::{AlertService, ServiceOptions, Silence};
-use tidewire_alert::{Rules, RulesError};
+use tidewire_alert::service::{AlertService, ListedAlert, ServiceOptions, Silence};
+use tidewire_alert::{Pauses, Rules, RulesError};
 use tidewire_bus::Participant;
 use tidewire_cluster::View;
 use tidewire_edge::kinds::kind::ParamMap;
@@ -17,8 +14,8 @@ use tidewire_graph::Problem;
 use tidewire_query::Engine;
 use tidewire_server::Metric;
 use tidewire_server::alerting::{self, Alerting};
+use tidewire_server::trouble::{Monitored, Trouble, TroubleKind};
 use tidewire_store::Store;
-use tidewire_store::replication::shards::Shards;
 
 use crate::recording::WHOLE_RECORDING;
 
@@ -51,38 +48,16 @@ impl AlertSetup {
             })
         };
 
-        let shards = store.shards();
-        let is_standby = move || {
-            cluster.as_ref().is_some_and(follows_a_leader)
-                || shards.as_deref().is_some_and(is_outside_coordinating_group)
-        };
-
         let service = AlertService::start(ServiceOptions {
             file,
             dashboard: dashboard.to_owned(),
             dir: store.dir().to_owned(),
             open_engine: Box::new(open_engine),
             participant,
-            is_standby: Box::new(is_standby),
+            cluster,
+            pauses: Pauses::default(),
         })?;
         Ok(Arc::new(ServerAlerts(service)))
-    }
-}
-
-/// Without a leader every recorder sends, since two notifications are better than none.
-fn follows_a_leader(cluster: &View) -> bool {
-    let status = cluster.status();
-    status.leader.is_some_and(|leader| leader != status.node)
-}
-
-fn is_outside_coordinating_group(shards: &(dyn Shards + 'static)) -> bool {
-    match shards.map() {
-        Ok(Some(map)) => shards.own_group() != Some(map.coordinator()),
-        // The cluster has never had a second group.
-        Ok(None) => false,
-        // This recorder has no map yet, or its group was removed. Neither says that the
-        // coordinating group has failed, so sending is left to that group.
-        Err(_) => true,
     }
 }
 
@@ -119,6 +94,32 @@ impl Alerting for ServerAlerts {
         self.0.send_test();
     }
 
+    fn spans(&self) -> Value {
+        let overview = self.0.overview();
+        let firing = overview.alerts.iter().filter(|alert| alert.state == "firing");
+        let ended = overview.history.iter().filter(|alert| alert.state != "firing");
+        let spans = firing.chain(ended).filter(|alert| !alert.table.is_empty()).map(|alert| {
+            json!({
+                "rule": alert.rule,
+                "machine": alert.machine,
+                "text": alert.text,
+                "table": alert.table,
+                "fields": alert.fields,
+                "tags": alert.tags,
+                "chart": alert.chart,
+                "from": alert.starts,
+                "to": (alert.state != "firing").then_some(alert.since),
+            })
+        });
+        spans.collect()
+    }
+
+    fn stop(&self) {
+        self.0.stop();
+    }
+}
+
+impl Monitored for ServerAlerts {
     fn metrics(&self) -> Vec<Metric> {
         let overview = self.0.overview();
         let firing = overview.alerts.iter().filter(|alert| alert.state == "firing").count();
@@ -136,23 +137,51 @@ impl Alerting for ServerAlerts {
             metric("alerts_waiting", "Notifications that wait for their receiver", waiting),
             metric(
                 "alerts_dropped_total",
-                "Notifications that were refused, or that a full queue has dropped",
+                "Outdated notifications that a full queue has dropped",
                 dropped,
             ),
         ]
     }
 
-    fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for receiver in self.0.overview().receivers {
-            if let Some(error) = receiver.error {
-                warnings.push(format!("cannot deliver alerts to {}: {error}", receiver.to));
-            }
+    fn troubles(&self) -> Vec<Trouble> {
+        let overview = self.0.overview();
+        let mut troubles = Vec::new();
+        for rule in overview.rules {
+            let name = rule.name;
+            let failure = rule.error.map(|why| format!("the alert rule {name} fails: {why}"));
+            let warning =
+                rule.warning.map(|why| format!("the alert rule {name} cannot be relied on: {why}"));
+            troubles.extend(
+                failure.or(warning).map(|text| Trouble::new(TroubleKind::FailingRule, text)),
+            );
         }
-        warnings
+        for receiver in overview.receivers {
+            let text = receiver
+                .error
+                .map(|why| format!("cannot deliver alerts to {}: {why}", receiver.to));
+            troubles.extend(text.map(|text| Trouble::new(TroubleKind::Undeliverable, text)));
+        }
+        for alert in overview.alerts.iter().filter(|alert| alert.state == "firing") {
+            troubles.push(Trouble::new(TroubleKind::FiringAlert, describe_firing(alert)));
+        }
+        troubles
     }
+}
 
-    fn stop(&self) {
-        self.0.stop();
+fn describe_firing(alert: &ListedAlert) -> String {
+    let mut text = format!("the alert {}", alert.rule);
+    // `NoData` and `RuleError` are about a rule.
+    if let Some(rule) = alert.labels.get("rule") {
+        text += &format!(" of {rule}");
     }
+    text += " is firing";
+    if !alert.machine.is_empty() {
+        text += &format!(" for {}", alert.machine);
+    }
+    if alert.silenced {
+        text += ", silenced";
+    } else if alert.unmatched {
+        text += ", and no receiver's `match` covers it";
+    }
+    format!("{text}: {}", alert.text)
 }

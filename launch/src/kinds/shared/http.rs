@@ -17,7 +17,8 @@ use tidewire_edge::kinds::shared::access::{Access, HttpAddress};
 use tidewire_edge::kinds::shared::snapshots;
 use tidewire_server::bus::Bus;
 use tidewire_server::tokens::Tokens;
-use tidewire_server::{Listener, MetricSource, Server, ServerOptions, TlsFiles};
+use tidewire_server::trouble::Monitored;
+use tidewire_server::{Listener, Server, ServerOptions, TlsFiles};
 use tidewire_store::Store;
 
 use super::alerts::AlertSetup;
@@ -108,8 +109,12 @@ impl HttpListener {
         }
     }
 
-    /// Starts to serve a store.
-    pub fn serve(self, store: &Arc<Store>, metrics: MetricSource) -> anyhow::Result<HttpServer> {
+    /// Starts to serve a store. `parts` are the node's sources of data, and what else runs in it.
+    pub fn serve(
+        self,
+        store: &Arc<Store>,
+        parts: Vec<Arc<dyn Monitored>>,
+    ) -> anyhow::Result<HttpServer> {
         let url = self.url();
         let dashboard = self.url_for_others();
         let admits_no_other_machine =
@@ -123,9 +128,8 @@ impl HttpListener {
             Ok(found.iter().map(|snapshot| snapshots::object(snapshot, &dir)).collect())
         }));
         let alerting = self.alerts.start(store, &dashboard, self.options.max_answer_bytes)?;
-        let listener = listener.with_alerting(alerting);
-        let server =
-            listener.serve(store.clone(), ServerOptions { figures: metrics, ..self.options })?;
+        let listener = listener.with_alerting(alerting).with_parts(parts);
+        let server = listener.serve(store.clone(), self.options)?;
 
         let is_loopback = server.address().ip().is_loopback();
         let hint = (!is_loopback && admits_no_other_machine).then(|| {

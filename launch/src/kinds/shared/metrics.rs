@@ -1,11 +1,84 @@
-//! Turns the launcher's overview of all nodes into metrics for `/metrics`.
+//! Turns the launcher's overview of all nodes into metrics and troubles.
 
 use tidewire_edge::base::neighbour::{Detector, Neighbour, Neighbourhood};
+use tidewire_edge::base::node_trouble::NodeTrouble;
+use tidewire_edge::base::{Counts, output};
 use tidewire_graph::Class;
 use tidewire_resources::Step;
 use tidewire_server::Metric;
+use tidewire_server::trouble::{Monitored, Trouble, TroubleKind};
 
-pub fn of_nodes(overview: &Neighbourhood) -> Vec<Metric> {
+/// A detector that is further behind reports its incidents late.
+const MAX_DETECTOR_LAG_SECONDS: f64 = 1.0;
+
+/// The nodes of the launch file, as the launcher tells this one of them.
+pub struct LaunchedNodes(pub Counts);
+
+impl Monitored for LaunchedNodes {
+    fn metrics(&self) -> Vec<Metric> {
+        of_nodes(&self.0.neighbours())
+    }
+
+    fn troubles(&self) -> Vec<Trouble> {
+        self.0.neighbours().nodes.iter().flat_map(node_troubles).collect()
+    }
+}
+
+fn node_troubles(node: &Neighbour) -> Vec<Trouble> {
+    let name = node.full_name();
+    let mut troubles: Vec<_> =
+        node.troubles.iter().filter_map(|trouble| reported_trouble(&name, trouble)).collect();
+    if !node.up && !node.ended {
+        troubles.push(Trouble::new(TroubleKind::NodeDown, format!("node {name} is down")));
+    }
+    if let Some(Detector { lag_s, lost }) = node.detector {
+        if lag_s >= MAX_DETECTOR_LAG_SECONDS {
+            let text = format!("detector {name} is {lag_s:.1} s behind: its incidents come late");
+            troubles.push(Trouble::new(TroubleKind::Detector, text));
+        }
+        troubles.extend(Trouble::counted(TroubleKind::Detector, &name, lost, || {
+            format!("detector {name} has lost {}", output::number(lost, "sample"))
+        }));
+    }
+    troubles
+}
+
+fn reported_trouble(node: &str, trouble: &NodeTrouble) -> Option<Trouble> {
+    let lasting = |kind, text: String| Some(Trouble::new(kind, format!("node {node}: {text}")));
+    match trouble {
+        NodeTrouble::LostBroker { broker, why } => {
+            lasting(TroubleKind::Broker, format!("MQTT broker {broker}: {why}"))
+        }
+        NodeTrouble::FailingRule { rule, why } => {
+            lasting(TroubleKind::FailingRule, format!("the alert rule {rule} does not work: {why}"))
+        }
+        NodeTrouble::Undeliverable { receiver, why } => lasting(
+            TroubleKind::Undeliverable,
+            format!("cannot deliver alerts to {receiver}: {why}"),
+        ),
+        NodeTrouble::FiringAlerts { count } => {
+            lasting(TroubleKind::FiringAlert, format!("{} firing", output::number(*count, "alert")))
+        }
+        NodeTrouble::RefusedMessages { endpoint, total, last_reason } => Trouble::counted(
+            TroubleKind::RefusedMessages,
+            &format!("{node} {endpoint}"),
+            *total,
+            || {
+                format!(
+                    "node {node} has refused {} from {endpoint}; the last: {last_reason}",
+                    output::number(*total, "message")
+                )
+            },
+        ),
+        NodeTrouble::DroppedSamples { total } => {
+            Trouble::counted(TroubleKind::LostSamples, node, *total, || {
+                format!("node {node} has dropped {}", output::number(*total, "sample"))
+            })
+        }
+    }
+}
+
+fn of_nodes(overview: &Neighbourhood) -> Vec<Metric> {
     let mut metrics: Vec<Metric> = overview.nodes.iter().flat_map(node_metrics).collect();
     for (index, step) in overview.steps.iter().enumerate() {
         // No two series of a metric may have the same labels, so only the newest of equal steps is

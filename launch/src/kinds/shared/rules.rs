@@ -13,6 +13,7 @@ use tidewire_edge::kinds::kind::ParamMap;
 use tidewire_graph::Problem;
 use tidewire_rules::{Count, RuleEngine, Rules, RulesError};
 use tidewire_server::Metric;
+use tidewire_server::trouble::{Monitored, Trouble, TroubleKind};
 use tidewire_store::{Store, TableName};
 
 use super::metrics::label;
@@ -71,8 +72,17 @@ impl RowRules {
         self.counts().iter().map(|count| count.failed).sum()
     }
 
-    /// The counts of each rule, for `/metrics`.
-    pub fn metrics(&self) -> Vec<Metric> {
+    /// The counts of each rule for a node's report, or null without rules.
+    pub fn details(&self) -> Value {
+        match &self.0 {
+            Some(engine) => engine.counts().iter().map(object).collect(),
+            None => Value::Null,
+        }
+    }
+}
+
+impl Monitored for RowRules {
+    fn metrics(&self) -> Vec<Metric> {
         let mut metrics = Vec::new();
         for count in self.counts() {
             let metric = |name, help, value: u64| Metric {
@@ -89,12 +99,13 @@ impl RowRules {
         metrics
     }
 
-    /// The counts of each rule for a node's report, or null without rules.
-    pub fn details(&self) -> Value {
-        match &self.0 {
-            Some(engine) => engine.counts().iter().map(object).collect(),
-            None => Value::Null,
-        }
+    fn troubles(&self) -> Vec<Trouble> {
+        let troubles = self.counts().into_iter().filter_map(|Count { rule, failed, .. }| {
+            Trouble::counted(TroubleKind::RefusedPoints, &rule, failed, || {
+                format!("rows that have failed the rule {rule} since the start: {failed}")
+            })
+        });
+        troubles.collect()
     }
 }
 

@@ -14,6 +14,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tidewire_log::disk::DeviceWrites;
 use tidewire_store::StoreStats;
+use tidewire_store::backup_times::BackupTimes;
 use tidewire_store::replication::ClusterCondition;
 
 use crate::api_error::ApiError;
@@ -21,6 +22,7 @@ use crate::auth::{Authorized, Caller, Read};
 use crate::context::ServerContext;
 use crate::metrics::{HttpMetrics, Metric};
 use crate::response::{self, ResponseBody};
+use crate::trouble::{Account, Monitored};
 
 /// Topics beyond this number appear only in the totals.
 const MAX_TOPICS: usize = 1000;
@@ -128,8 +130,14 @@ fn current_metrics(context: &ServerContext) -> Vec<Metric> {
     if let Some(cluster) = context.cluster().and_then(|cluster| cluster.membership.condition()) {
         metrics.extend(cluster_metrics(&cluster));
     }
-    if let Some(alerting) = &context.embedding.alerting {
-        metrics.extend(alerting.metrics());
+    metrics.extend(context.embedding.monitored().flat_map(Monitored::metrics));
+    metrics.extend(Account::of(context).metrics());
+    if let Some(age) = BackupTimes::read(context.store.dir()).age() {
+        metrics.push(unlabelled(
+            "backup_age_seconds",
+            "Time since the last backup",
+            age.as_secs_f64(),
+        ));
     }
     metrics.extend(crate::fleet::metrics(context));
     metrics.extend(context.options.figures.get());

@@ -17,6 +17,7 @@ use tidewire_graph::RespawnPolicy;
 
 use super::SupervisedHost;
 use crate::base::neighbour::{Detector, Neighbour};
+use crate::base::node_trouble::NodeTrouble;
 use crate::base::report_pace::ReportPace;
 use crate::base::{Report, TopicReport};
 use crate::kinds::kind::NodeRole;
@@ -201,6 +202,11 @@ impl SupervisedNode {
             writes: writes.map(|(topic, counts)| (topic.clone(), counts.written)).collect(),
             reads: self.reads(),
             detector: self.has_role(NodeRole::WritesAnomalies).then(|| self.detector()),
+            troubles: if self.state == NodeState::Ready {
+                NodeTrouble::all_in(&self.report.details)
+            } else {
+                Vec::new()
+            },
         }
     }
 

@@ -31,6 +31,8 @@ pub fn router() -> OpenApiRouter {
         .routes(routes!(v1::alerts::put_rule, v1::alerts::delete_rule))
         .routes(routes!(v1::alerts::post_silence, v1::alerts::delete_silence))
         .routes(routes!(v1::alerts::test))
+        .routes(routes!(v1::alerts::spans))
+        .routes(routes!(v1::problems::get))
         .routes(routes!(v1::graph::get))
         .routes(routes!(v1::import::post))
         .routes(routes!(v1::recording::get))

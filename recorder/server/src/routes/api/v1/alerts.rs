@@ -18,16 +18,13 @@ use tidewire_text::duration::{parse_duration, saturating_nanos};
 use crate::alerting::{self, Alerting, Silence};
 use crate::api_error::ApiError;
 use crate::auth::authorization::AlertAdmin;
-use crate::auth::{Authorized, Caller, Read, Write};
+use crate::auth::{Authorized, Caller, PerRequest, Read};
 use crate::context::ServerContext;
 use crate::request::{Parameters, must_be_new, parse_json};
 use crate::response;
 use tidewire_store::documents::{Collection, Documents};
 
 const MAX_BODY_BYTES: usize = 64 << 10;
-
-/// A token that may write this table may also silence alerts.
-const ALERT_TABLE: &str = "alert";
 
 /// Lists the alert rules, their alerts, the silences and the receivers.
 #[utoipa::path(
@@ -51,6 +48,18 @@ pub async fn get(
     let mut overview = alerting.overview();
     overview["silences"] = json!(silences);
     Ok(response::json(&overview))
+}
+
+/// Lists the times in which alerts have fired lately, for charts. A token that does not read all
+/// tables gets none.
+#[utoipa::path(
+    get, path = "/api/v1/alerts/spans", tag = "server", operation_id = "alert_spans",
+    responses((status = 200, description = "An array of objects with `rule`, `machine`, `text`, `table`, `fields`, `tags`, `chart`, `from`, and `to` unless it still fires.", content_type = "application/json"), ApiError)
+)]
+pub async fn spans(Authorized { context, caller, .. }: Authorized<Read>) -> Response {
+    // The text of an alert may come from any table that its rule reads.
+    let alerting = context.embedding.alerting.as_ref().filter(|_| caller.reads_all());
+    response::json(&alerting.map_or_else(|| json!([]), |alerting| alerting.spans()))
 }
 
 /// Saves an alert rule in the recording, and starts to evaluate it.
@@ -126,7 +135,7 @@ pub struct NewSilence {
     responses((status = 200, description = "The silence, with its `id` and `until`.", content_type = "application/json"), ApiError)
 )]
 pub async fn post_silence(
-    Authorized { context, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<PerRequest>,
     request: Request,
 ) -> Result<Response, ApiError> {
     authorize_silencing(&caller)?;
@@ -150,7 +159,7 @@ pub async fn post_silence(
     responses((status = 204, description = "It has ended."), ApiError)
 )]
 pub async fn delete_silence(
-    Authorized { context, caller, .. }: Authorized<Write>,
+    Authorized { context, caller, .. }: Authorized<PerRequest>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     authorize_silencing(&caller)?;
@@ -212,13 +221,10 @@ async fn body_text(context: &ServerContext, request: Request) -> Result<String, 
 }
 
 fn authorize_silencing(caller: &Caller) -> Result<(), ApiError> {
-    if caller.may_write(ALERT_TABLE) {
+    if caller.may_silence() {
         return Ok(());
     }
-    Err(ApiError::new(
-        403,
-        format!("this token may not silence alerts: that requires one with --write {ALERT_TABLE}"),
-    ))
+    Err(ApiError::new(403, "this token may not silence alerts: that requires one with --silence"))
 }
 
 fn parse_silence(text: &str) -> Result<Silence, ApiError> {

@@ -11,6 +11,7 @@ pub mod graph;
 pub mod import;
 pub mod incidents;
 pub mod links;
+pub mod problems;
 pub mod prom;
 pub mod queries;
 pub mod recording;
