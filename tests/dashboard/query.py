@@ -1,5 +1,6 @@
 """The editor, results, examples, history and links of the Query page."""
 
+import asyncio
 import json
 import urllib.parse
 
@@ -42,7 +43,13 @@ async def write(page, text):
 
 async def options(page, text):
     await write(page, text)
-    await page.press(" ", 32, CTRL)
+    # The editor drops the request if it hears only afterwards that its cursor has moved.
+    for _ in range(5):
+        await page.press(" ", 32, CTRL)
+        for _ in range(20):
+            if found := await page.js(OPTIONS):
+                return found
+            await asyncio.sleep(0.1)
     return await page.until(f"{OPTIONS}.length > 0 && {OPTIONS}")
 
 

@@ -51,6 +51,21 @@ fn notifications() {
 }
 
 #[test]
+fn trust() {
+    run_script("trust");
+}
+
+#[test]
+fn troubles() {
+    run_script("troubles");
+}
+
+#[test]
+fn charts() {
+    run_script("charts");
+}
+
+#[test]
 fn incidents() {
     run_script("incidents");
 }

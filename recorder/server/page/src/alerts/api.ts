@@ -13,6 +13,8 @@ export interface Rule {
   /** Its YAML, unless it comes from the server's file. */
   text: string | null;
   error: string | null;
+  /** Why it may miss what it is meant to find. */
+  warning: string | null;
   /** The warnings about the latest result of its query. */
   notes: string[];
 }
@@ -52,6 +54,22 @@ export interface AlertOverview {
 }
 
 export const getAlerts = (signal: AbortSignal): Promise<AlertOverview> => getJson(PATH, {}, signal);
+
+/** A time in which an alert has fired, and the series that it is about. */
+export interface AlertSpan {
+  rule: string;
+  machine: string;
+  text: string;
+  table: string;
+  fields: string[];
+  tags: Labels;
+  chart: string;
+  from: number;
+  /** Null while it fires. */
+  to: number | null;
+}
+
+export const getAlertSpans = (signal: AbortSignal): Promise<AlertSpan[]> => getJson(`${PATH}/spans`, {}, signal);
 
 export async function saveRule(name: string, yaml: string, isNew: boolean, signal: AbortSignal): Promise<void> {
   await request(`${PATH}/rules?name=${encodeURIComponent(name)}`, yaml, signal, { method: "PUT", headers: isNew ? { "If-None-Match": "*" } : {} });

@@ -117,7 +117,7 @@ class AlertsPage {
     return [...alertCells(alert), alert.silenced ? badge("", "silenced") : silence];
   }
 
-  private ruleCells({ name, source, when, text, error, notes }: Rule, firing: number): Child[] {
+  private ruleCells({ name, source, when, text, error, warning, notes }: Rule, firing: number): Child[] {
     const action = (label: string, onClick: () => void): HTMLElement => button(label, onClick, { "aria-label": `${label} rule ${name}` });
     const actions = el("div", { class: "controls" }, action("Silence", () => { askToSilence({ alertname: name }, this.signal); }));
     if (text === null) {
@@ -131,7 +131,11 @@ class AlertsPage {
       condition.append(el("p", { class: "problem" }, error));
       return [badge("warning", "error"), name, condition, actions];
     }
-    return [firing > 0 ? badge("bad", `${formatCount(firing)} firing`) : badge("good", "normal"), name, condition, actions];
+    if (warning !== null) {
+      condition.append(el("p", { class: "problem" }, `It cannot be relied on: ${warning}`));
+    }
+    const calm = warning === null ? badge("good", "normal") : badge("warning", "warning");
+    return [firing > 0 ? badge("bad", `${formatCount(firing)} firing`) : calm, name, condition, actions];
   }
 
   private silenceCells({ id, labels, until, comment }: Silence): Child[] {

@@ -11,7 +11,12 @@ export function withMenu(opener: HTMLButtonElement, items: () => HTMLElement[]):
   list.addEventListener("beforetoggle", ({ newState }) => {
     if (newState === "open") {
       list.replaceChildren(...items());
-      requestAnimationFrame(() => { placeBeside(opener, list); });
+      // It has no size before it is open, and must not take a click until it is in its place.
+      list.style.display = "none";
+      requestAnimationFrame(() => {
+        list.style.display = "";
+        placeBeside(opener, list);
+      });
     }
   });
   list.addEventListener("toggle", ({ newState }) => {

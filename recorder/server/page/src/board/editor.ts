@@ -7,6 +7,7 @@ import { childController } from "../base/poll.js";
 import type { FieldRef } from "../data/fields.js";
 import { type Rank, RANKS } from "../data/ranking.js";
 import { findTable } from "../data/schema.js";
+import { type Shape, SHAPES } from "../data/shape.js";
 import type { Match } from "../explore/matches.js";
 import { searchBox } from "../explore/search.js";
 import { sqlEditor } from "../query/editor.js";
@@ -30,6 +31,7 @@ export function editPanel(spec: PanelSpec, variables: Variable[], apply: (spec: 
   const [title, unit, thresholds] = [text(spec.title, "from its fields"), text(spec.unit, "from the schema"), text(spec.thresholds?.join(", "), "80, 95")];
   const [width, height] = [count(place.w, GRID_COLUMNS), count(place.h, MAX_PANEL_HEIGHT)];
   const rank = select(Object.entries(RANKS), spec.rank ?? "unusual", () => undefined);
+  const draw = select([["", "by its look"], ...Object.entries(SHAPES)], spec.draw ?? "", () => undefined);
   const axes = new AxisControls(spec.axes, spec.type);
   const type = select(Object.entries(PANEL_TYPES), spec.type, (value) => {
     axes.showFor(value as PanelType);
@@ -68,6 +70,7 @@ export function editPanel(spec: PanelSpec, variables: Variable[], apply: (spec: 
       ...checkedSource(type.value as PanelType, series, source.value === "sql" ? editor.text().trim() : undefined),
       ...(unit.value.trim() ? { unit: unit.value.trim() } : {}),
       ...(rank.value === "unusual" ? {} : { rank: rank.value as Rank }),
+      ...(draw.value === "" ? {} : { draw: draw.value as Shape }),
       ...(limits.length > 0 ? { thresholds: limits } : {}),
       axes: axes.read(),
       grid: { ...place, ...(place.x === undefined ? {} : { x: Math.min(place.x, GRID_COLUMNS - w) }), w, h },
@@ -75,7 +78,7 @@ export function editPanel(spec: PanelSpec, variables: Variable[], apply: (spec: 
   };
   const row = (...controls: [string, HTMLElement][]): HTMLElement => el("div", { class: "fields" }, ...controls.map(([label, control]) => labelled(label, control)));
   const content = [
-    row(["Title", title], ["Type", type], ["Data", source]),
+    row(["Title", title], ["Type", type], ["Data", source], ["Draw as", draw]),
     fields,
     statement,
     row(["Unit", unit], ["Thresholds", thresholds], ["Of many series", rank], ["Width", width], ["Height", height]),

@@ -15,7 +15,7 @@ import { TimeFollower } from "./live.js";
 import { Overlays } from "./overlays.js";
 import { Panels } from "./panels.js";
 import { Playback } from "./playback.js";
-import { askToSave } from "./save.js";
+import { askToSave, type SavedBoard } from "./save.js";
 import { shareMenu } from "./share.js";
 import { saveSnapshot } from "./snapshot.js";
 import { ViewState } from "./state.js";
@@ -55,8 +55,8 @@ export function showBoard(root: HTMLElement, view: View, signal: AbortSignal): v
     heading.textContent = state.view.title || "Explore";
     setTitle(heading.textContent);
   };
-  const onSaved = (board: string, title: string, time: View["time"]): void => {
-    state.change({ board, title, liveWindow: typeof time === "number" ? time : undefined });
+  const onSaved = ({ board, version, title, time }: SavedBoard): void => {
+    state.change({ board, version, title, liveWindow: typeof time === "number" ? time : undefined });
     if (time === state.view.time && state.view.fullScreen === undefined) {
       history.replaceState(null, "", boardUrl(board));
     }

@@ -94,6 +94,7 @@ export class Panels {
     return {
       zoom: (time: Range) => { state.change({ time }); },
       seek: (time) => { cursor.moveTo(state.isMoving ? undefined : time); },
+      isLive: () => typeof state.view.time === "number",
       filter: (table, tags) => { this.filter(table, tags); },
       edit: () => { editPanel(own(), state.view.variables, replace, signal); },
       annotate: (annotation) => { editAnnotation(annotation, substituted().series, signal); },

@@ -27,9 +27,12 @@ export interface LegendEntry {
 /** A line's value at a time: of its bucket's two extremes, the one further from the line's middle. Without a time, its last value. */
 export function valueAt(line: Line, time: number | undefined): number | undefined {
   if (time === undefined) {
-    return line.last;
+    return line.last ?? line.before?.value;
   }
   const at = indexAt(line.times, time);
+  if (at < 0) {
+    return line.before?.value;
+  }
   const [low, high] = [line.lows[at], line.highs[at]];
   const before = ((line.lows[at - 1] ?? 0) + (line.highs[at - 1] ?? 0)) / 2;
   return low !== undefined && high !== undefined && before - low > high - before ? low : high;
@@ -62,7 +65,9 @@ export class Legend {
   show(entries: LegendEntry[], thresholds: number[]): void {
     this.thresholds = thresholds;
     this.entries = entries.map((entry) => {
-      const [min, max] = valueRange([entry.line]);
+      // The extremes are those of the range's own values, if it has any.
+      const { line } = entry;
+      const [min, max] = valueRange([line.times.length > 0 ? { ...line, before: undefined } : line]);
       return { ...entry, min, max };
     });
     const rows = this.entries.map(({ line, label, color, isHidden, isRight, earlierOf, isLog, canFilter, min, max }) =>

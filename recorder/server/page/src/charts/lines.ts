@@ -4,14 +4,15 @@ import { el } from "../base/dom.js";
 import { formatValue, unitSymbol } from "../base/format.js";
 import { formatExactTime, indexAt, type Range } from "../base/time.js";
 import { earlierLine, type EarlierLines, shiftLabel } from "../data/earlier.js";
-import { type Line, seriesLabels, valueRange } from "../data/lines.js";
+import { hasValues, type Line, seriesLabels, valueRange } from "../data/lines.js";
 import type { Mark } from "../data/marks.js";
+import type { Shape } from "../data/shape.js";
 import type { Tags } from "../data/sql.js";
 import { describeAxis, FONT_FAMILY, FONT_SIZE } from "./axes.js";
 import { color, seriesColor, thresholdColor } from "./colors.js";
-import { runs } from "./gaps.js";
 import { Legend, type LegendEntry, spreadOf } from "./legend.js";
 import { marksOf } from "./marks.js";
+import { barRange, paintSeries } from "./paint.js";
 import { type Canvas, Plot, type TimeActions } from "./plot.js";
 import { type Axes, type Axis, type AxisSettings, valueAxis } from "./scale.js";
 import { tooltipRow } from "./tooltip.js";
@@ -19,25 +20,26 @@ import { tooltipRow } from "./tooltip.js";
 export interface ChartActions extends TimeActions {
   /** Narrows the board to the series with these tags. */
   filter?: (table: string, tags: Tags) => void;
+  /** Whether the board shows the present, even if it stands still on data that has stopped. */
+  isLive?: () => boolean;
 }
 
 export interface LineOptions {
   thresholds?: number[];
   axes?: Axes;
+  /** How all lines are drawn, whatever they look like. */
+  shape?: Shape | undefined;
   earlier?: EarlierLines;
 }
 
-/** Up to this many values are also drawn as points. */
-const MAX_DRAWN_POINTS = 40;
 /** So many entries of a legend stay below the chart in any panel. */
 const MAX_INLINE_ENTRIES = 3;
-const OPACITIES = { own: { area: 0.3, outline: 1 }, band: { area: 0.45, outline: 0.6 }, earlier: { area: 0.15, outline: 0.7 } };
 
 /** The lines that have values, each with its label and colour. */
 export function styled(all: Line[]): { line: Line; label: string; color: string }[] {
   const labels = seriesLabels(all);
   const own = all.filter(({ others }) => others === undefined);
-  return all.map((line, at) => ({ line, label: labels[at] ?? "", color: line.others === undefined ? seriesColor(own.indexOf(line)) : "band" })).filter(({ line }) => line.times.length > 0);
+  return all.map((line, at) => ({ line, label: labels[at] ?? "", color: line.others === undefined ? seriesColor(own.indexOf(line)) : "band" })).filter(({ line }) => hasValues(line));
 }
 
 export class LineChart {
@@ -61,9 +63,9 @@ export class LineChart {
   }
 
   show(lines: Line[], range: Range, marks: Mark[], options: LineOptions = {}): void {
-    const { thresholds = [], axes = {}, earlier } = options;
+    const { thresholds = [], axes = {}, shape, earlier } = options;
     this.redraw = (): void => { this.show(lines, range, marks, options); };
-    const all = styled(lines);
+    const all = styled(shape ? lines.map((line) => ({ ...line, shape })) : lines);
     const isolated = all.some(({ label }) => label === this.isolated) ? this.isolated : undefined;
     // A second unit gets the second axis.
     const firstUnit = unitSymbol(lines.find(({ axis, unit }) => axis !== "right" && unit !== "")?.unit ?? "");
@@ -84,14 +86,14 @@ export class LineChart {
     this.element.classList.toggle("few", entries.length <= MAX_INLINE_ENTRIES);
     this.legend.show(entries, thresholds);
     this.plot.show({
-      x: range,
+      x: barRange(range, shown.map(({ line }) => line)),
       left: leftAxis,
       right: rightAxis,
       marks: marksOf(marks, own.map(({ line }) => line), own.map((it) => it.color)),
       description: `A chart over time, ${describeAxis(leftAxis)}. The table after it has the values.`,
       paint: (canvas) => {
         // Bands and earlier lines first, and the first line on top.
-        [...shown.filter((it) => !own.includes(it)), ...own.toReversed()].forEach((entry) => { paintLine(canvas, entry); });
+        paintSeries(canvas, [...shown.filter((it) => !own.includes(it)), ...own.toReversed()], range);
         paintThresholds(canvas, thresholds, left[0]?.unit ?? "");
       },
       tooltip: (time) => tooltip(shown, time),
@@ -113,46 +115,9 @@ function axisOf(lines: Line[], thresholds: number[], settings: AxisSettings = {}
   const [above, below] = [Math.min(...thresholds.filter((it) => it > max)), Math.max(...thresholds.filter((it) => it < min))];
   const units = new Set(lines.map(({ unit }) => unit));
   // A log scale begins at the least positive value, which the extremes do not tell.
-  const values = settings.scale === "log" ? lines.flatMap(({ lows, highs }) => lows.concat(highs)) : [min, max];
+  const base = lines.some(({ shape }) => shape === "bars") ? [0] : [];
+  const values = settings.scale === "log" ? lines.flatMap(({ lows, highs, before }) => lows.concat(highs, before?.value ?? [])) : [min, max, ...base];
   return valueAxis([...values, below, above].filter(Number.isFinite), units.size === 1 ? lines[0]?.unit : "", settings);
-}
-
-/** The area between the minimum and maximum of each bucket, which is a plain line where they are equal. */
-function paintLine({ ctx, x, y }: Canvas, { line, color: name, isRight, earlierOf }: LegendEntry): void {
-  const { times, lows, highs } = line;
-  const side = isRight ? "right" : "left";
-  const [outline, dots] = [new Path2D(), new Path2D()];
-  // The way back along a plain line would fill the gaps between its dashes.
-  const dashes = earlierOf === undefined ? undefined : new Path2D();
-  let hasArea = false;
-  for (const [start, end] of runs(times)) {
-    const to = (at: number, values: number[]): void => { outline.lineTo(x(times[at] ?? 0), y(values[at] ?? 0, side)); };
-    const isArea = lows.slice(start, end).some((low, at) => low !== highs[start + at]);
-    outline.moveTo(x(times[start] ?? 0), y(highs[start] ?? 0, side));
-    for (let at = start; at < end; at += 1) {
-      to(at, highs);
-      dashes?.[at === start ? "moveTo" : "lineTo"](x(times[at] ?? 0), y(highs[at] ?? 0, side));
-      if (end - start === 1 || (times.length <= MAX_DRAWN_POINTS && line.others === undefined && !dashes)) {
-        const [left, top] = [x(times[at] ?? 0), y(highs[at] ?? 0, side)];
-        dots.roundRect(left - 2, top - 2, 4, 4 + y(lows[at] ?? 0, side) - top, 2);
-      }
-    }
-    for (let at = end - 1; at >= start && (isArea || end - start < times.length); at -= 1) {
-      to(at, lows);
-    }
-    hasArea ||= isArea;
-  }
-  const opacity = OPACITIES[dashes ? "earlier" : line.others === undefined ? "own" : "band"];
-  [ctx.fillStyle, ctx.strokeStyle, ctx.lineJoin, ctx.lineWidth] = [color(name), color(name), "bevel", hasArea ? 1 : 1.5];
-  if (hasArea) {
-    ctx.globalAlpha = opacity.area;
-    ctx.fill(outline);
-  }
-  ctx.globalAlpha = opacity.outline;
-  ctx.setLineDash(dashes ? [4, 4] : []);
-  ctx.stroke(dashes ?? outline);
-  ctx.fill(dots);
-  ctx.globalAlpha = 1;
 }
 
 function paintThresholds({ ctx, y, width }: Canvas, thresholds: number[], unit: string): void {
@@ -172,11 +137,11 @@ function paintThresholds({ ctx, y, width }: Canvas, thresholds: number[], unit: 
 function tooltip(entries: LegendEntry[], time: number): Node[] {
   const rows = entries.flatMap(({ line, label, color, isLog, earlierOf }) => {
     const at = indexAt(line.times, time);
-    const [low, high] = [line.lows[at], line.highs[at]];
+    const [low, high] = [line.lows[at] ?? line.before?.value, line.highs[at] ?? line.before?.value];
     const spread = spreadOf(...valueRange([line]), isLog);
     const [from, to] = [formatValue(low, line.unit, spread), formatValue(high, line.unit, spread)];
-    return at < 0 ? [] : [tooltipRow(label, from === to ? to : `${from} to ${to}`, color, earlierOf !== undefined)];
+    return high === undefined ? [] : [tooltipRow(label, from === to ? to : `${from} to ${to}`, color, earlierOf !== undefined)];
   });
-  const newest = Math.max(...entries.map(({ line }) => line.times[indexAt(line.times, time)] ?? -Infinity));
+  const newest = Math.max(...entries.map(({ line }) => line.times[indexAt(line.times, time)] ?? line.before?.time ?? -Infinity));
   return rows.length > 0 ? [el("p", {}, formatExactTime(newest)), ...rows] : [];
 }

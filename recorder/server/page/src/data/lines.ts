@@ -1,9 +1,11 @@
 /** Queries numeric series, downsampled to a chart's width so that every minimum and maximum is kept. */
 
 import { indexAt, type Range, SECOND } from "../base/time.js";
+import { type Reading, ValuesBefore } from "./before.js";
 import { type Column, type ColumnGroup, groupColumns } from "./fields.js";
 import { byTags, type Rank, type Ranking, rankSeries } from "./ranking.js";
 import { tableTitle } from "./schema.js";
+import { MIN_RHYTHM_TIMES, mostlyRepeats, samplingInterval, type Shape } from "./shape.js";
 import { aligned, bucket, finite, groupBy, hasTags, micros, numberOf, queryRows, type Row, rowsOf, stepFor, tagColumns, type Tags, tagsOfRow } from "./sql.js";
 
 /** What a line or a lane of states shows. */
@@ -24,6 +26,13 @@ export interface Line extends SeriesId {
   lows: number[];
   highs: number[];
   last?: number | undefined;
+  /** The time of `last`, if it is known more exactly than its bucket. */
+  lastTime?: number | undefined;
+  /** The last value from before the range. */
+  before?: Reading | undefined;
+  shape?: Shape | undefined;
+  /** It is written when it changes, so each value holds until the next, and the last one until now. */
+  holds?: boolean;
   /** If set, this is the band of so many series that have no line of their own. */
   others?: number;
 }
@@ -47,6 +56,8 @@ export interface LineQuery {
   isSampled?: boolean;
   /** Rank series by their last value, and leave out the band. */
   byLast?: boolean;
+  /** Also read the values from before the range that still hold; with `byLast` also those that are stale. */
+  looksBack?: boolean;
   /** Read these series in place of ranking them, and leave out the band. */
   rankings?: Ranking[];
   signal: AbortSignal;
@@ -73,29 +84,35 @@ export async function queryLines(columns: Column[], query: LineQuery, previous?:
   if (state && previous.step === step && previous.lines.length > 0 && Date.now() < state.reloadAt && state.to > range.from) {
     const from = Math.max(range.from, Math.floor((state.to - LIVE_OVERLAP) / step) * step);
     const tail = await readGroups(groups, state.rankings, { ...query, range: { from, to: range.to } }, step, true);
-    const lines = previous.lines.map((line, at) => spliced(line, tail[at], range.from, from));
+    const lines = previous.lines.map((line, at) => spliced(line, tail[at], range.from, from, step));
     return { ...previous, lines, state: { ...state, to: query.range.to } };
   }
   const startedAt = Date.now();
-  const rankings = query.rankings ?? await Promise.all(groups.map((group) => choose(group, columns.length, { ...query, range })));
-  const lines = await readGroups(groups, rankings, { ...query, range }, step, false);
+  const before = query.looksBack && !query.rankings ? new ValuesBefore(range.from, query.byLast === true, query.signal) : undefined;
+  const rankings = query.rankings ?? await Promise.all(groups.map((group) => choose(group, columns.length, { ...query, range }, before)));
+  const lines = await readGroups(groups, rankings, { ...query, range }, step, false, before);
   const sum = (of: (ranking: Ranking) => number): number => rankings.reduce((all, it) => all + of(it), 0);
   const reloadAt = Date.now() + Math.max(RELOAD_INTERVAL_MS, RELOAD_PAUSE_FACTOR * (Date.now() - startedAt));
   return { lines, step, total: sum((it) => it.total), shown: sum((it) => it.series.length), state: { rankings, to: query.range.to, reloadAt } };
 }
 
 /** All series of a group if they fit, else the first by rank. Each field nominates series in turn. */
-async function choose({ columns }: ColumnGroup, allColumns: number, query: LineQuery): Promise<Ranking> {
+async function choose(group: ColumnGroup, allColumns: number, query: LineQuery, before: ValuesBefore | undefined): Promise<Ranking> {
+  const { columns } = group;
   const [fit, ranked] = [MAX_LINES, RANKED_LINES].map((lines) => Math.max(1, Math.floor(lines / allColumns))) as [number, number];
   const rankings = await Promise.all(columns.map((column) => rankSeries(column, { ...query, limit: fit })));
   const inTurn = Array.from({ length: fit }, (_, at) => rankings.flatMap(({ series }) => series.slice(at, at + 1))).flat();
   const series = [...new Map(inTurn.map((tags) => [JSON.stringify(tags), tags])).values()];
   const total = Math.max(series.length, ...rankings.map((it) => it.total));
-  return { total, series: total > Math.max(fit, 1) ? series.slice(0, ranked) : series.sort(byTags) };
+  if (total > fit) {
+    return { total, series: series.slice(0, ranked) };
+  }
+  const absent = (await before?.absentSeries(group, series, fit - total)) ?? [];
+  return { total: total + absent.length, series: [...series, ...absent].sort(byTags) };
 }
 
 /** The lines of all groups, in an order that depends on the rankings alone. */
-async function readGroups(groups: ColumnGroup[], rankings: Ranking[], query: LineQuery, step: number, isTail: boolean): Promise<Line[]> {
+async function readGroups(groups: ColumnGroup[], rankings: Ranking[], query: LineQuery, step: number, isTail: boolean, before?: ValuesBefore): Promise<Line[]> {
   const read = async (group: ColumnGroup, { series, total }: Ranking): Promise<Line[]> => {
     if (series.length === 0) {
       return [];
@@ -111,10 +128,14 @@ async function readGroups(groups: ColumnGroup[], rankings: Ranking[], query: Lin
       others > 0 && !query.isSampled && !query.byLast && !query.rankings ? readBuckets(group, query, step, `${chosen} IS NOT TRUE`, { bySeries: false, hasLast: false }) : undefined,
     ]);
     const bySeries = Map.groupBy([...rows, ...lastRows], (row) => JSON.stringify(tagsOfRow(group.table, row)));
-    return group.columns.flatMap((column, at) => [
-      ...series.map((tags) => toLine(column, at, tags, bySeries.get(JSON.stringify(tags)) ?? [], query.isSampled === true)),
-      ...(band ? [{ ...toLine(column, at, {}, band, false), others }] : []),
-    ]);
+    const own = async (column: Column, at: number, tags: Tags): Promise<Line> => {
+      const line = shaped(toLine(column, at, tags, bySeries.get(JSON.stringify(tags)) ?? [], query.isSampled === true), step);
+      return line.holds ? continuing(line, await before?.of(column, tags), step) : line;
+    };
+    return Promise.all(group.columns.flatMap((column, at) => [
+      ...series.map((tags) => own(column, at, tags)),
+      ...(band ? [Promise.resolve({ ...toLine(column, at, {}, band, false), others })] : []),
+    ]));
   };
   return (await Promise.all(groups.map((group, at) => read(group, rankings[at] ?? { series: [], total: 0 })))).flat();
 }
@@ -133,9 +154,10 @@ async function readBuckets(group: ColumnGroup, query: LineQuery, step: number, c
   return hidesValues ? read(finite) : rows;
 }
 
-function readLast({ table, tags, columns }: ColumnGroup, { range, signal }: LineQuery, condition: string): Promise<Row[]> {
+function readLast({ table, tags, columns }: ColumnGroup, { range, byLast, signal }: LineQuery, condition: string): Promise<Row[]> {
   const series = tagColumns(table);
-  const values = columns.map(({ sql }, at) => `last(${sql}) AS _last${String(at)}`);
+  const lastTime = (sql: string): string => micros(`max(time) FILTER (WHERE ${sql} IS NOT NULL)`);
+  const values = columns.flatMap(({ sql }, at) => [`last(${sql}) AS _last${String(at)}`, ...(byLast ? [`${lastTime(sql)} AS _lastTime${String(at)}`] : [])]);
   return queryRows(`SELECT ${[...series.columns, ...values].join(", ")} ${rowsOf(table, tags, range, condition)} ${groupBy(series.keys)}`, signal);
 }
 
@@ -145,6 +167,7 @@ export function seriesId({ table, ref }: Column, tags: Tags): SeriesId {
 
 function toLine(column: Column, at: number, tags: Tags, rows: Row[], isSampled: boolean): Line {
   const line: Line = { ...seriesId(column, tags), unit: column.unit, axis: column.ref.axis, times: [], lows: [], highs: [] };
+  line.shape = column.type === "integer" || column.type === "boolean" ? "steps" : undefined;
   const [min, max, last] = ["min", "max", "last"].map((name) => `_${name}${String(at)}`) as [string, string, string];
   for (const row of rows) {
     const [low, high] = [numberOf(row[isSampled ? last : min]), numberOf(row[isSampled ? last : max])];
@@ -154,24 +177,47 @@ function toLine(column: Column, at: number, tags: Tags, rows: Row[], isSampled: 
       line.highs.push(high);
     }
     line.last = numberOf(row[last]) ?? line.last;
+    line.lastTime = numberOf(row[`_lastTime${String(at)}`]) ?? line.lastTime;
   }
   return line;
 }
 
+function shaped(line: Line, step: number): Line {
+  return { ...line, holds: samplingInterval(line.times, step) === undefined };
+}
+
+/** A range may be too short to show that a series is sampled. Its values from before then tell. */
+function continuing(line: Line, before: Reading | undefined, step: number): Line {
+  const isSampled = samplingInterval([...(before?.history ?? []), ...line.times], step) !== undefined;
+  const isZoomedIn = isSampled && line.times.length > 0 && line.times.length < MIN_RHYTHM_TIMES;
+  return isZoomedIn ? { ...line, holds: false } : { ...line, before };
+}
+
+export function shapeOf({ shape, holds, highs }: Line): Shape {
+  return shape ?? (holds === true || mostlyRepeats(highs) ? "steps" : "line");
+}
+
+export const hasValues = ({ times, before }: Line): boolean => times.length > 0 || before !== undefined;
+
 /** The buckets of `line` from `from` to `cut`, followed by those of `tail`. */
-function spliced(line: Line, tail: Line | undefined, from: number, cut: number): Line {
+function spliced(line: Line, tail: Line | undefined, from: number, cut: number, step: number): Line {
   const [first, end] = [indexAt(line.times, from - 1) + 1, indexAt(line.times, cut - 1) + 1];
   const join = (key: "times" | "lows" | "highs"): number[] => line[key].slice(first, end).concat(tail?.[key] ?? []);
   const times = join("times");
-  return { ...line, times, lows: join("lows"), highs: join("highs"), last: times.length > 0 ? (tail?.last ?? line.last) : undefined };
+  // The value that leaves the range goes on to hold.
+  const [time, value] = [line.times[first - 1], first === line.times.length ? line.last : line.highs[first - 1]];
+  const before = line.holds && time !== undefined && value !== undefined ? { time, value } : line.before;
+  const moved = { ...line, times, lows: join("lows"), highs: join("highs"), before, last: times.length > 0 ? (tail?.last ?? line.last) : undefined };
+  // A sampled series does not begin to hold because its last values leave the range.
+  return line.holds ? shaped(moved, step) : moved;
 }
 
 /** The least and greatest value of some lines; infinite if they have none. */
 export function valueRange(lines: Line[]): [number, number] {
   let [min, max] = [Infinity, -Infinity];
-  for (const { lows, highs } of lines) {
-    min = lows.reduce((a, b) => Math.min(a, b), min);
-    max = highs.reduce((a, b) => Math.max(a, b), max);
+  for (const { lows, highs, before } of lines) {
+    min = lows.reduce((a, b) => Math.min(a, b), Math.min(min, before?.value ?? min));
+    max = highs.reduce((a, b) => Math.max(a, b), Math.max(max, before?.value ?? max));
   }
   return [min, max];
 }

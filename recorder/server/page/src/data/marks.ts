@@ -1,5 +1,6 @@
 /** Incidents, anomalies and alerts, to be marked on charts. */
 
+import { type AlertSpan, getAlertSpans } from "../alerts/api.js";
 import { formatCell } from "../base/format.js";
 import { MAX_TIME, now, type Range, SECOND } from "../base/time.js";
 import { type Incident, incidentUrl, machineOf, queryIncidents, seriesOf, type Signal } from "./incidents.js";
@@ -40,16 +41,18 @@ const SCHEMA_AGE_MS = 5000;
 /** The newest marks of a range, or of all time, newest first. An anomaly that is part of an incident has no mark of its own. */
 export async function queryMarks(range: Range | undefined, signal: AbortSignal): Promise<Mark[]> {
   const tables = await allTables(SCHEMA_AGE_MS);
-  const [{ incidents }, anomalies, alerts] = await Promise.all([
+  const [{ incidents }, anomalies, alerts, spans] = await Promise.all([
     queryIncidents({ range, limit: MAX_MARKS }, signal),
     queryEvents("anomaly", tables, range, signal),
     queryEvents("alert", tables, range, signal),
+    getAlertSpans(signal),
   ]);
   const contains = (it: Incident, mark: Mark): boolean => it.point === mark.point && it.from <= mark.to && (it.ongoing || it.to >= mark.from);
   const all = [
     ...incidents.filter(({ verdict }) => verdict !== "normal").map((it) => ({ ...incidentMark(it), parts: anomalies.filter((mark) => contains(it, mark)) })),
     ...merged(anomalies.filter((mark) => !incidents.some((it) => contains(it, mark)))),
     ...alerts,
+    ...spans.map(spanMark),
   ];
   return all.filter((mark) => !range || (mark.to >= range.from && mark.from <= range.to)).sort((a, b) => b.from - a.from);
 }
@@ -57,6 +60,12 @@ export async function queryMarks(range: Range | undefined, signal: AbortSignal):
 export function incidentMark(incident: Incident): Mark {
   const { id, from, to, ongoing, point, fields, kind, score } = incident;
   return { source: "incident", from, to, isActive: ongoing, point, signals: fields, tags: {}, machine: machineOf(incident), kind, text: "", strength: score ?? 0, url: incidentUrl(id) };
+}
+
+/** An alert of the server's own rules. Those of an alert node are rows of the table `alert`. */
+function spanMark({ rule, machine, text, table, fields, tags, chart, from, to }: AlertSpan): Mark {
+  const signals = (fields.length > 0 ? fields : [""]).map((name) => ({ topic: table, name }));
+  return { source: "alert", from, to: to ?? Math.max(from, now()), isActive: to === null, point: "", signals, tags, machine, kind: rule, text, strength: 0, url: chart };
 }
 
 async function queryEvents(source: "anomaly" | "alert", tables: Table[], range: Range | undefined, signal: AbortSignal): Promise<Mark[]> {

@@ -5,6 +5,7 @@ import { sql } from "../base/server.js";
 import { parseTime, type Range } from "../base/time.js";
 import { type Line, type Lines, MAX_LINES, valueRange } from "./lines.js";
 import { byTags } from "./ranking.js";
+import { givesTotals, samplingInterval } from "./shape.js";
 import { asColumns, interval, numberOf, type Rows, stepFor, timeLiteral, warningsOf } from "./sql.js";
 import { type Lanes, toLane } from "./states.js";
 
@@ -47,13 +48,18 @@ function split({ columns, rows }: Rows, time: number | undefined, labels: number
 }
 
 /** A line for each numeric column and combination of labels. If they are too many, those with the highest values. */
-export function resultLines(result: Rows, unit = "", limit = MAX_LINES): Lines {
+export function resultLines(result: Rows, statement: string, unit = "", limit = MAX_LINES): Lines {
+  const areTotals = givesTotals(statement);
   const { time, numbers, labels } = classify(result);
   const all = split(result, time, labels).flatMap(({ tags, rows }) =>
     numbers.map((column): Line => {
       const own = rows.filter(([, row]) => numberOf(row[column]) !== undefined);
       const values = own.map(([, row]) => Number(row[column]));
-      return { table: "", title: "", field: result.columns[column] ?? "", tags, unit, times: own.map(([at]) => at), lows: values, highs: values, last: values.at(-1) };
+      const times = own.map(([at]) => at);
+      // The time of a total is that at which its period began.
+      const lastTime = time === undefined || areTotals ? undefined : times.at(-1);
+      const shape = areTotals ? "bars" : samplingInterval(times) === undefined && times.length > 2 ? "steps" : undefined;
+      return { table: "", title: "", field: result.columns[column] ?? "", tags, unit, shape, times, lastTime, lows: values, highs: values, last: values.at(-1) };
     }),
   ).filter(({ times }) => times.length > 0);
   const lines = all.length > limit ? all.map((line) => ({ line, high: valueRange([line])[1] })).sort((a, b) => b.high - a.high).slice(0, limit).map((it) => it.line) : all;

@@ -11,6 +11,8 @@ import { aligned, bucket, groupBy, hasTags, micros, queryRows, rowsOf, stepFor, 
 export interface Lane extends SeriesId {
   times: number[];
   states: string[];
+  /** The time of its last row. */
+  lastTime?: number;
 }
 
 export interface Lanes {
@@ -43,7 +45,7 @@ async function queryColumn(column: Column, shown: Range, step: number, limit: nu
     `SELECT *, count(*) OVER () AS _total, count(*) OVER (PARTITION BY _state) AS _alike
      FROM (${series(`count(DISTINCT ${sql}) AS _count, last(${sql}) AS _state`, within, groupBy(keys))})
      ORDER BY ${["_alike", "_count DESC", "_state DESC", ...aliases].join(", ")} LIMIT ${String(limit)}`;
-  const earlier = { from: range.from - 10 * (range.to - range.from), to: range.from };
+  const earlier = { from: -Infinity, to: range.from };
   let ranked = await queryRows(first(range), signal);
   if (!ranked.some((row) => row["_count"])) {
     ranked = (await queryRows(first(earlier), signal)).filter((row) => row["_count"]);
@@ -59,13 +61,15 @@ async function queryColumn(column: Column, shown: Range, step: number, limit: nu
   const [rows, before] = await Promise.all([
     queryRows(series(times, range, `${groupBy([bucket(step), ...keys, sql])} ORDER BY _last DESC LIMIT ${String(MAX_STATE_ROWS)}`, condition), signal),
     // Warnings about the time before the range are not the panel's.
-    queryRows(series(`last(${sql}) AS _state`, { from: -Infinity, to: range.from }, groupBy(keys), condition), AbortSignal.any([signal])),
+    queryRows(series(`last(${sql}) AS _state, ${micros("max(time)")} AS _before`, earlier, groupBy(keys), condition), AbortSignal.any([signal])),
   ]);
   const isTruncated = rows.length >= MAX_STATE_ROWS;
   const bySeries = Map.groupBy([...(isTruncated ? [] : before.filter((row) => row["_state"] !== null)), ...rows], (row) => JSON.stringify(tagsOfRow(table, row)));
   const lanes = chosen.map((tags) => {
-    const events = (bySeries.get(JSON.stringify(tags)) ?? []).flatMap((row) => ["_first", "_last"].map((key): [number, string] => [Number(row[key] ?? range.from), formatCell(row["_state"])]));
-    return toLane(seriesId(column, tags), events);
+    const own = bySeries.get(JSON.stringify(tags)) ?? [];
+    const events = own.flatMap((row) => ["_first", "_last"].map((key): [number, string] => [Number(row[key] ?? range.from), formatCell(row["_state"])]));
+    const lastTime = own.reduce((latest, row) => Math.max(latest, Number(row["_last"] ?? row["_before"])), 0);
+    return { ...toLane(seriesId(column, tags), events), lastTime };
   });
   return { lanes, total, isTruncated };
 }

@@ -96,11 +96,3 @@ export function clusterTables(all: Cluster): HTMLElement[] {
   const titles = ["recorder", ...(all.groups ? ["group"] : []), "state", "lag", "on disk", "HTTP address", ...(hasVolumes ? ["volumes"] : [])];
   return [...groupTable(all), scrolling("Cluster members", table("Cluster members", titles, rows))];
 }
-
-export function clusterProblems(all: Cluster): string[] {
-  return [
-    ...(all.groups ?? []).filter((it) => it.state === "unavailable").map((it) => `Group ${it.name} has no quorum: writes of its series fail`),
-    ...(all.problem ? [all.problem] : []),
-    ...membersOf(all).filter(isUnhealthy).map((it) => `Recorder ${it.address}: ${state(it)}`),
-  ];
-}

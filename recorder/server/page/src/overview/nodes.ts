@@ -40,8 +40,8 @@ function state(metrics: Metrics, node: Metric): string {
   return metrics.get("node_ended", node.labels) === 1 ? "exited" : node.value === 0 ? "down" : "running";
 }
 
-export function nodesThatAre(wanted: "down" | "running", metrics: Metrics): Metric[] {
-  return metrics.of("node_up").filter((node) => state(metrics, node) === wanted);
+export function runningNodes(metrics: Metrics): Metric[] {
+  return metrics.of("node_up").filter((node) => state(metrics, node) === "running");
 }
 
 /** The table of nodes; empty if no launcher reports any. */

@@ -13,6 +13,7 @@ import { edgeId, type Graph } from "./graph/graph.js";
 import { Metrics, seriesKey } from "./metrics.js";
 
 const METRICS_INTERVAL_MS = 1000;
+const MAX_ANSWER_SECONDS = 10;
 const GRAPH_INTERVAL_MS = 2000;
 const EVENTS_INTERVAL_MS = 3000;
 const SLOW_INTERVAL_MS = 5000;
@@ -23,8 +24,16 @@ const COUNTS_PER_SCHEMA = 4;
 /** They outlast the page, so that an old loss is not news each time it opens. */
 const metricCounters = new Counters();
 
+/** An entry of the server's account of trouble. */
+export interface Problem {
+  kind: string;
+  severity: "fail" | "warn" | "notice";
+  text: string;
+}
+
 export class Status {
   metrics: Metrics | undefined;
+  problems: Problem[] | undefined;
   tables: Table[] | undefined;
   graph: Graph | undefined;
   cluster: Cluster = { recorders: [] };
@@ -46,6 +55,7 @@ export class Status {
     const [firstMetrics, firstGraph] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
     repeat("metrics", () => METRICS_INTERVAL_MS, () => this.readMetrics().finally(() => { firstMetrics.resolve(undefined); }));
     repeat("graph", () => (this.graph?.live === false ? SLOW_INTERVAL_MS : GRAPH_INTERVAL_MS), () => this.readGraph().finally(() => { firstGraph.resolve(undefined); }));
+    repeat("problems", () => METRICS_INTERVAL_MS, () => this.readProblems());
     repeat("cluster", () => SLOW_INTERVAL_MS, async () => { this.cluster = await getJson("api/v1/cluster", {}, signal); });
     repeat("tables", () => (this.tables?.length === 0 ? METRICS_INTERVAL_MS : Math.max(SLOW_INTERVAL_MS, schemaAge() / COUNTS_PER_SCHEMA)), async () => {
       // They tell a live server from a finished recording.
@@ -84,6 +94,15 @@ export class Status {
     if (!this.signal.aborted) {
       this.onChange();
     }
+  }
+
+  /** A server that hangs, or a cable that is pulled, gives no error for minutes. That must not look healthy. */
+  private async readProblems(): Promise<void> {
+    const overdue = setTimeout(() => {
+      this.errors.set("problems", `the server has not answered for over ${String(MAX_ANSWER_SECONDS)} s`);
+      this.onChange();
+    }, MAX_ANSWER_SECONDS * 1000);
+    this.problems = await getJson<Problem[]>("api/v1/problems", {}, this.signal).finally(() => { clearTimeout(overdue); });
   }
 
   private async readMetrics(): Promise<void> {

@@ -34,7 +34,7 @@ async function load(spec: PanelSpec, request: LoadRequest): Promise<Distribution
   const stepOf = (range = request.range): number | undefined => (hasTime ? stepFor(range, request.width / PIXELS_PER_BUCKET) : undefined);
   if (spec.sql !== undefined) {
     const [result, data] = await runStatement(spec.sql, request, { time: hasTime, numbers: 1 });
-    const { lines } = resultLines(result, spec.unit, Infinity);
+    const { lines } = resultLines(result, spec.sql, spec.unit, Infinity);
     const bins = lines.length > 0 ? binsFor(...valueRange(lines), MAX_BINS, lines.every(({ lows }) => lows.every(Number.isInteger))) : NO_BINS;
     const step = stepOf(data.range);
     const series = [...Map.groupBy(lines, ({ field }) => field)].map(([label, own]) => ({ label, cells: countCells(own.flatMap((it) => it.times), own.flatMap((it) => it.lows), bins, step) }));

@@ -19,6 +19,8 @@ export interface LoadRequest {
 /** What all data says about itself. Data is plain JSON, so that a snapshot can hold it. */
 export interface PanelData {
   isEmpty: boolean;
+  /** Whether it has a value from before the range to show even if that is empty. */
+  showsEarlierValue?: boolean;
   /** Set if there are more series than it has. */
   ranked?: { shown: number; total: number } | undefined;
   /** What else it leaves out. */

@@ -19,7 +19,7 @@ export const line: PanelKind<SeriesData> = {
       draw({ numbers, states, earlier }, range, marks) {
         lanes.element.hidden = states.lanes.length === 0;
         lines.element.hidden = !lanes.element.hidden && numbers.lines.length === 0;
-        lines.show(numbers.lines, range, marks, { thresholds: spec.thresholds, axes: spec.axes, earlier });
+        lines.show(numbers.lines, range, marks, { thresholds: spec.thresholds, axes: spec.axes, shape: spec.draw, earlier });
         lanes.show(states.lanes, range, marks);
       },
     };

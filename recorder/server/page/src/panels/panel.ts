@@ -242,8 +242,8 @@ export class Panel {
   }
 
   /** Rebuilds the notes only on a change, so that an open drop-down list stays open. */
-  private showState({ isEmpty, ranked, note, warning }: PanelData): void {
-    const state = JSON.stringify([isEmpty, ranked, note, warning]);
+  private showState({ isEmpty, showsEarlierValue = false, ranked, note, warning }: PanelData): void {
+    const state = JSON.stringify([isEmpty, showsEarlierValue, ranked, note, warning]);
     if (this.shownState === state) {
       return;
     }
@@ -260,6 +260,7 @@ export class Panel {
     }
     this.notes.replaceChildren(...notes.map((it) => (it instanceof Node ? it : el("span", { title: String(it) }, it))));
     this.message.hidden = !isEmpty;
+    this.message.classList.toggle("aside", showsEarlierValue);
     this.message.replaceChildren(this.spec.sql === undefined ? "No data in this range" : "No rows", ...(jumpToData && this.spec.sql === undefined ? [button("Jump to data", jumpToData)] : []));
   }
 }

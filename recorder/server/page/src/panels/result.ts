@@ -6,9 +6,9 @@ import { classify, resultLines, resultRange } from "../data/result.js";
 import type { Rows } from "../data/sql.js";
 
 /** A line for each numeric column and combination of strings; nothing unless one of them has two times. It lasts until `signal` aborts. */
-export function resultChart(result: Rows, signal: AbortSignal): HTMLElement | undefined {
+export function resultChart(result: Rows, statement: string, signal: AbortSignal): HTMLElement | undefined {
   const range = resultRange(result);
-  const { lines, shown, total } = resultLines(result);
+  const { lines, shown, total } = resultLines(result, statement);
   if (!range || classify(result).time === undefined || lines.every(({ times }) => times[0] === times.at(-1))) {
     return undefined;
   }

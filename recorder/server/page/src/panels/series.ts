@@ -3,7 +3,7 @@
 import { formatCount } from "../base/format.js";
 import { earlierLine, type EarlierLines, earlierRange, queryEarlier, seriesKey, shiftLabel } from "../data/earlier.js";
 import { isDiscrete, isNumeric, resolve } from "../data/fields.js";
-import { type Line, type LineQuery, type Lines, MAX_LINES, NO_LINES, queryLines, seriesLabels } from "../data/lines.js";
+import { hasValues, type Line, type LineQuery, type Lines, MAX_LINES, NO_LINES, queryLines, seriesLabels } from "../data/lines.js";
 import { classify, resultLanes, resultLines, usesRange } from "../data/result.js";
 import type { Rows } from "../data/sql.js";
 import { type Lanes, NO_LANES, queryLanes } from "../data/states.js";
@@ -28,7 +28,7 @@ export async function loadSeries(spec: PanelSpec, request: LoadRequest, previous
   if (spec.sql !== undefined) {
     const [result, data] = await runStatement(spec.sql, request, { time: spec.type !== "stat" });
     const areStates = spec.type === "state" || classify(result).numbers.length === 0;
-    const [numbers, states] = areStates ? [NO_LINES, resultLanes(result)] : [resultLines(result, spec.unit), NO_LANES];
+    const [numbers, states] = areStates ? [NO_LINES, resultLanes(result)] : [resultLines(result, spec.sql, spec.unit), NO_LANES];
     const note = numbers.shown < numbers.total ? `the highest ${String(numbers.shown)} of ${formatCount(numbers.total)} series` : statesNote(states);
     const earlier = await earlierResult(spec, request, numbers);
     return { ...data, numbers, states, earlier, note: data.note ?? note ?? linesNote(spec, numbers, earlier) };
@@ -40,7 +40,7 @@ export async function loadSeries(spec: PanelSpec, request: LoadRequest, previous
     throw new Error(`${other.ref.field} is neither a number nor a state: show it as a raw sample`);
   }
   const numeric = spec.type === "state" ? [] : columns.filter(isNumeric);
-  const query: LineQuery = { range, buckets: width, rank: spec.rank ?? "unusual", byLast: spec.type === "stat", signal };
+  const query: LineQuery = { range, buckets: width, rank: spec.rank ?? "unusual", byLast: spec.type === "stat", looksBack: true, signal };
   const [numbers, states] = await Promise.all([
     queryLines(numeric, query, previous?.numbers),
     queryLanes(columns.filter((it) => !numeric.includes(it)), range, width / 2, spec.type === "stat" ? MAX_LINES : lanesFor(height), signal),
@@ -48,7 +48,7 @@ export async function loadSeries(spec: PanelSpec, request: LoadRequest, previous
   const earlier = shift && numbers.lines.length > 0 ? await queryEarlier(numeric, query, numbers, shift, previous?.earlier) : undefined;
   const note = statesNote(states) ?? linesNote(spec, numbers, earlier);
   const isEmpty = [...numbers.lines, ...states.lanes].every(({ times }) => times.length === 0);
-  return { numbers, states, earlier, isEmpty, isIncremental: numeric.length === columns.length, ranked: rankedOf(numbers), note };
+  return { numbers, states, earlier, isEmpty, showsEarlierValue: numbers.lines.some(hasValues), isIncremental: numeric.length === columns.length, ranked: rankedOf(numbers), note };
 }
 
 /** Runs a panel's statement again for the earlier range, and keeps the series of `current`. */
@@ -59,7 +59,7 @@ async function earlierResult({ sql = "", unit }: PanelSpec, request: LoadRequest
   }
   const [result] = await runStatement(sql, { ...request, range: earlierRange(range, shift) });
   const shown = new Set(current.lines.map(seriesKey));
-  return { ...NO_LINES, shift, lines: resultLines(result, unit, Infinity).lines.filter((line) => shown.has(seriesKey(line))) };
+  return { ...NO_LINES, shift, lines: resultLines(result, sql, unit, Infinity).lines.filter((line) => shown.has(seriesKey(line))) };
 }
 
 function linesNote({ axes = {} }: PanelSpec, { lines }: Lines, earlier: EarlierLines | undefined): string | undefined {

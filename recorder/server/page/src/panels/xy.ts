@@ -52,7 +52,7 @@ export const xy: PanelKind<XyData> = {
     if (spec.sql !== undefined) {
       const [result, data] = await runStatement(spec.sql, request, { numbers: 2 });
       const { time, numbers } = classify(result);
-      const { lines } = resultLines(result, spec.unit, Infinity);
+      const { lines } = resultLines(result, spec.sql, spec.unit, Infinity);
       const isX = ({ field }: Line): boolean => field === result.columns[numbers[0] ?? 0];
       const ys = lines.filter((it) => !isX(it));
       const note = data.note ?? (ys.length > MAX_LINES ? `${String(MAX_LINES)} of ${String(ys.length)} series` : undefined);

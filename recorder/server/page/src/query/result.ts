@@ -29,7 +29,7 @@ function cell(value: unknown): string {
 
 /** The chart lasts until `signal` aborts. `panelUrl` opens an SQL result in Explore. */
 export function resultView(query: Query, result: Result, signal: AbortSignal): { content: HTMLElement[]; panelUrl: string | undefined } {
-  const chart = resultChart(result, signal);
+  const chart = resultChart(result, query.text, signal);
   const rows = result.rows.slice(0, shownRows(result)).map((row) => row.map(cell));
   const content = [
     ...result.notes.map((text) => el("p", { class: "note" }, text)),

@@ -10,6 +10,7 @@ export interface BoardEntry {
   board?: View;
   /** Why the file is not a valid board. */
   error?: string;
+  version?: string;
 }
 
 const PATH = "api/v1/boards";
@@ -24,11 +25,11 @@ function editable(board: View): View {
 }
 
 export async function loadBoard(name: string, signal: AbortSignal): Promise<View> {
-  const { board, error } = (await listBoards(signal)).find((it) => it.name === name) ?? {};
+  const { board, error, version } = (await listBoards(signal)).find((it) => it.name === name) ?? {};
   if (!board) {
     throw new Error(error ?? `There is no board ${name}`);
   }
-  return { ...editable(board), board: name, title: board.title || name };
+  return { ...editable(board), board: name, version, title: board.title || name };
 }
 
 export async function parseBoard(file: File, signal: AbortSignal): Promise<View> {
@@ -36,9 +37,14 @@ export async function parseBoard(file: File, signal: AbortSignal): Promise<View>
   return { ...editable(board), title: board.title || file.name.replace(/\.ya?ml$/, "") };
 }
 
-/** Unless `mayReplace`, it fails with status 412 if the name is taken. */
-export async function saveBoard(name: string, view: View, mayReplace: boolean, signal: AbortSignal): Promise<void> {
-  await request(pathOf(name), yaml(view), signal, { method: "PUT", headers: mayReplace ? {} : { "If-None-Match": "*" } });
+/** What a board may replace: only the version with this name, any, or none. */
+export type Replaces = { version: string } | "any" | "none";
+
+/** Returns the new version. It fails with status 412 if it would replace another board than it may. */
+export async function saveBoard(name: string, view: View, replaces: Replaces, signal: AbortSignal): Promise<string> {
+  const headers: Record<string, string> = replaces === "any" ? {} : replaces === "none" ? { "If-None-Match": "*" } : { "If-Match": `"${replaces.version}"` };
+  const response = await request(pathOf(name), yaml(view), signal, { method: "PUT", headers });
+  return ((await response.json()) as { version: string }).version;
 }
 
 export async function deleteBoard(name: string, signal: AbortSignal): Promise<void> {

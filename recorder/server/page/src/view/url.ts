@@ -4,6 +4,7 @@ import { MAX_TIME, type Range, SECOND } from "../base/time.js";
 import { type Axes, type AxisSettings, settingsProblem } from "../charts/scale.js";
 import type { FieldRef } from "../data/fields.js";
 import { type Rank, RANKS } from "../data/ranking.js";
+import { type Shape, SHAPES } from "../data/shape.js";
 import type { Tags } from "../data/sql.js";
 import { axisSides, EMPTY_VIEW, GRID_COLUMNS, type GridPlace, liveWindowOf, MAX_PANEL_HEIGHT, PANEL_TYPES, type PanelSpec, type PanelType, type Variable, type View } from "./view.js";
 
@@ -15,7 +16,7 @@ type Json = Partial<Record<string, unknown>>;
 export function viewUrl(view: View): string {
   const { board, title, zone, time } = view;
   const parameters = new URLSearchParams({ ...(board ? { board } : {}), ...(title ? { title } : {}), ...(zone ? { zone } : {}), ...timeParameters(time) });
-  for (const [name, value] of Object.entries({ last: liveWindowOf(view), compare: view.compare, panel: view.fullScreen })) {
+  for (const [name, value] of Object.entries({ last: liveWindowOf(view), compare: view.compare, panel: view.fullScreen, version: view.version })) {
     if (value !== undefined) {
       parameters.set(name, String(value));
     }
@@ -65,7 +66,7 @@ export function parseComparison(text: string | null): View["compare"] {
 export function parseView(parameters: URLSearchParams): View {
   const all = (name: string): unknown[] => parameters.getAll(name).map(parseJson);
   return {
-    ...strings({ board: parameters.get("board"), zone: parameters.get("zone") }, "board", "zone"),
+    ...strings({ board: parameters.get("board"), version: parameters.get("version"), zone: parameters.get("zone") }, "board", "version", "zone"),
     title: parameters.get("title") ?? "",
     time: parseUrlTime(parameters) ?? EMPTY_VIEW.time,
     liveWindow: parseLiveWindow(parameters),
@@ -100,13 +101,14 @@ function parseVariable(value: unknown): Variable[] {
 /** An object, or just the list of a line chart's fields. */
 function parsePanel(value: unknown): PanelSpec[] {
   const json: Json = Array.isArray(value) ? { series: value } : object(value);
-  const { type = "", rank = "", ...texts } = strings(json, "type", "rank", "title", "sql", "unit");
+  const { type = "", rank = "", draw = "", ...texts } = strings(json, "type", "rank", "draw", "title", "sql", "unit");
   const thresholds = array(json["thresholds"]).filter((it) => typeof it === "number");
   const panel: PanelSpec = {
     type: Object.hasOwn(PANEL_TYPES, type) ? (type as PanelType) : "line",
     series: array(json["series"]).flatMap(parseField),
     ...texts,
     ...(Object.hasOwn(RANKS, rank) ? { rank: rank as Rank } : {}),
+    ...(Object.hasOwn(SHAPES, draw) ? { draw: draw as Shape } : {}),
     ...(thresholds.length > 0 ? { thresholds } : {}),
     ...(json["grid"] ? { grid: parsePlace(object(json["grid"])) } : {}),
   };

@@ -5,6 +5,7 @@ import type { Axes, AxisSide } from "../charts/scale.js";
 import type { FieldRef } from "../data/fields.js";
 import type { Rank } from "../data/ranking.js";
 import { substitute } from "../data/result.js";
+import type { Shape } from "../data/shape.js";
 import { literal } from "../data/sql.js";
 
 export const PANEL_TYPES = {
@@ -44,6 +45,7 @@ export interface PanelSpec {
   series: FieldRef[];
   sql?: string;
   unit?: string;
+  draw?: Shape;
   rank?: Rank;
   thresholds?: number[];
   axes?: Axes;
@@ -61,6 +63,8 @@ export interface Variable {
 export interface View {
   /** The name under which the server has the board, if it has. */
   board?: string;
+  /** The version of that board from which this view was made. */
+  version?: string;
   title: string;
   /** A live window in seconds, or a fixed range. */
   time: number | Range;
