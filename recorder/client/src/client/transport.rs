@@ -136,9 +136,10 @@ fn tls_cause(error: &ureq::Error) -> Option<&rustls::Error> {
 /// The remedy for a common mistake with TLS.
 fn tls_remedy(error: &rustls::Error) -> Option<&'static str> {
     match error {
-        rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
-            Some("name the file with the certificate of its issuer (--ca-file)")
-        }
+        // The signature is bad if the system has another authority of the same name, such as `localhost`.
+        rustls::Error::InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        ) => Some("name the file with the certificate of its issuer (--ca-file)"),
         rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
             Some("it does not speak HTTPS: write http://")
         }

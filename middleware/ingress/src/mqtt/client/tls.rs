@@ -53,9 +53,10 @@ pub(super) fn as_tls_error(error: &io::Error) -> Option<&rustls::Error> {
 /// Tells the user what to do about a failure.
 pub(super) fn remedy(error: &rustls::Error) -> &'static str {
     match error {
-        rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
-            "give the broker's certificate authority with --ca-file"
-        }
+        // The signature is bad if the system has another authority of the same name, such as `localhost`.
+        rustls::Error::InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        ) => "give the broker's certificate authority with --ca-file",
         rustls::Error::InvalidCertificate(_) => {
             "the broker needs a current X.509 v3 certificate from that authority, with this host as a subjectAltName"
         }
