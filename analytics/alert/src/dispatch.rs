@@ -351,9 +351,7 @@ impl Dispatcher {
     /// How each rule is doing, by its name. A follower passes on what its leader has committed.
     pub fn rule_reports(&self) -> BTreeMap<String, RuleReport> {
         let mut reports = self.evaluator.reports();
-        let Some(member) = self.member.as_ref().filter(|_| self.duty == Duty::Mirrors) else {
-            return reports;
-        };
+        let (Some(member), Duty::Mirrors) = (&self.member, self.duty) else { return reports };
         for (name, report) in &mut reports {
             let committed = self.leader_report.rules.get(name);
             *report = committed.cloned().unwrap_or_default();

@@ -347,7 +347,8 @@ impl Evaluation<'_> {
 
     /// Logs each change of the rule's error, and raises or resolves its `RuleError`.
     fn report_failure(&mut self, error: Option<String>) {
-        let (rule, report) = (self.rule, &mut self.progress.report);
+        let rule = self.rule;
+        let report = &mut self.progress.report;
         let name = &rule.name;
         let failure =
             error.as_ref().map(|why| format!("the alert {name} cannot be evaluated: {why}"));

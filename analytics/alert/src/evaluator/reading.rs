@@ -151,7 +151,8 @@ impl Evaluation<'_> {
         let has_seen_nothing = self.watched.values().all(|reporters| reporters.is_empty());
         let is_blind =
             has_seen_nothing && !sees_values && reading.listings.values().all(Result::is_ok);
-        subjects.values().next().filter(|_| is_blind).map(|subject| self.no_rows(subject))
+        let subject = subjects.values().next()?;
+        is_blind.then(|| self.no_rows(subject))
     }
 
     /// Why the series that the rule has seen before cannot be listed now.
@@ -201,7 +202,8 @@ fn looks_ahead(query: &str) -> bool {
     let mut text = query.to_lowercase();
     text.retain(|c| !c.is_whitespace() && c != '"');
     text.match_indices("now()").any(|(start, now)| {
-        let (before, after) = (&text[..start], &text[start + now.len()..]);
+        let before = &text[..start];
+        let after = &text[start + now.len()..];
         let begins_range =
             ["time>", "time>=", "between"].iter().any(|start| before.ends_with(start));
         after.trim_start_matches(')').starts_with('+') || (begins_range && !after.starts_with('-'))

@@ -330,9 +330,8 @@ impl Outbox for ChangeQueue {
     }
 
     fn lead_check(&self) -> Option<LeadCheck> {
-        self.lead_check
-            .clone()
-            .filter(|_| self.in_flight().any(|waiting| waiting.lane == Lane::Shared))
+        let is_shared = self.in_flight().any(|waiting| waiting.lane == Lane::Shared);
+        if is_shared { self.lead_check.clone() } else { None }
     }
 
     fn next_due(&self) -> Option<Instant> {
