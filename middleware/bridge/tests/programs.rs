@@ -145,3 +145,47 @@ fn a_bridge_of_an_older_release_is_notified_that_it_is_too_old() {
 
     bridge.end();
 }
+
+/// The kinds of two messages between bridges (`docs/reference/file-formats.md`).
+const HELLO: u8 = 1;
+const WELCOME: u8 = 3;
+
+/// A hello of protocol version 1, from the log 0 at the time 0.
+fn hello(session: u8, from_run: u8, mut to_run: u64) -> Vec<u8> {
+    let mut message = vec![HELLO, session, 0, 0, 0, 1, 0, 0, from_run];
+    while to_run >= 0x80 {
+        message.push(to_run as u8 | 0x80);
+        to_run >>= 7;
+    }
+    message.push(to_run as u8);
+    message
+}
+
+/// A second bridge of one name is known by its token, which its first hello may overtake.
+#[test]
+fn only_the_bridge_that_holds_a_name_is_welcomed() {
+    let bridge = Bridge::start(free_domain());
+    let there = connect_session(&bridge.endpoint);
+    let messages = there.declare_subscriber("tidewire/there/@link/here").wait().unwrap();
+    let session_of_next = |kind: u8| loop {
+        let message = messages.recv_timeout(Duration::from_secs(60)).unwrap().expect("a message");
+        let bytes = message.payload().to_bytes();
+        if bytes[0] == kind {
+            return bytes[1];
+        }
+    };
+
+    // The bridge greets a site once it has seen its token.
+    let _holder = there.liveliness().declare_token("tidewire/there/@log/1").wait().unwrap();
+    session_of_next(HELLO);
+
+    let bridge_id = there.info().peers_zid().wait().next().unwrap().to_string();
+    let to_run = u128::from_str_radix(&bridge_id, 16).unwrap() as u64;
+    for (session, from_run) in [(20, 2), (10, 1)] {
+        let put = there.put("tidewire/here/@link/there", hello(session, from_run, to_run));
+        put.congestion_control(CongestionControl::Block).wait().unwrap();
+    }
+
+    assert_eq!(session_of_next(WELCOME), 10);
+    bridge.end();
+}

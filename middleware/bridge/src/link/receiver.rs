@@ -238,6 +238,10 @@ impl LinkReceiver {
         }
         if let Some(greeting) = &greeting {
             self.refuse_twin(greeting.from_run)?;
+            if self.is_held_by_another(greeting.from_run) {
+                // The hello has overtaken its bridge's token, and will be repeated.
+                return Ok(());
+            }
             self.learn_from(greeting);
         }
 
@@ -320,6 +324,12 @@ impl LinkReceiver {
             tracing::warn!("a bridge is refused, since {refusal}");
         }
         Err(refusal)
+    }
+
+    /// Whether another run than this one holds the site's name.
+    fn is_held_by_another(&self, run: u64) -> bool {
+        let holder = &self.link.state.lock().run;
+        !holder.is_empty() && run_id(holder) != run
     }
 
     /// Notes the site's clock, which must be known before its first sample is checked for its age,
