@@ -59,7 +59,7 @@ pub(super) fn expired_until(rollups: &[&Coverage], times: &RangeInclusive<i64>) 
 
 /// For each rollup, the windows that replace expired rows. A window counts at its start. The
 /// longest windows that fit the query's groups are preferred, then the shortest of the others, and
-/// last those that may lack rows.
+/// last those that may lack rows. Among these, windows that once had the rows come first.
 pub(super) fn for_expired(
     rollups: &[&Coverage],
     fits: &[bool],
@@ -82,7 +82,10 @@ pub(super) fn for_expired(
 
     order.sort_by_key(|&index| rollups[index].every);
     for &index in &order {
-        choice.claim_partial(index);
+        choice.claim_partial(index, &rollups[index].once_kept);
+    }
+    for &index in &order {
+        choice.claim_partial(index, &rollups[index].partial);
     }
 
     choice.warn_of_gaps(preferred_length);
@@ -127,11 +130,11 @@ impl ExpiredChoice<'_> {
         self.chosen[index] = claim;
     }
 
-    /// Fills the remaining gaps with a rollup's partial windows, and warns of that rollup's flaws.
-    fn claim_partial(&mut self, index: usize) {
+    /// Fills the remaining gaps with partial windows of a rollup, and warns of that rollup's flaws.
+    fn claim_partial(&mut self, index: usize, partial: &Ranges) {
         let rollup = self.rollups[index];
         let taken = union_of(&self.chosen).outward(rollup.every);
-        let available = rollup.partial.within(&self.windows_in_query(rollup.every)).minus(&taken);
+        let available = partial.within(&self.windows_in_query(rollup.every)).minus(&taken);
         let last_resort = self.expired.outward(rollup.every).within(&available);
         if !last_resort.is_empty() {
             self.diagnostics.warn(warnings::partial(self.until));

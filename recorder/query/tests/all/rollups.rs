@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde_json::Value as Json;
 use tidewire_query::rollup::{Builder, Spec};
 use tidewire_query::{Engine, Table};
+use tidewire_store::deletion::Deletion;
 use tidewire_store::{Kind, Rollup, Store, StoreOptions, TableName, Value};
 
 use crate::common::{
@@ -491,6 +492,31 @@ fn expire_first_hour(store: &Store, begin: i64) {
     };
     store.set_rollups(store.rollups().into_iter().map(expire).collect()).unwrap();
     delete_rows_through(store, begin + 60 * MINUTE - 1);
+}
+
+#[test]
+fn a_rollup_that_was_added_after_rows_expired_does_not_hide_the_one_that_has_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
+    let begin = write_minutes(&store, 120);
+    let build = |seconds| Builder::new(store.clone(), vec![rollup_spec(seconds)]).run_once();
+    build(300).unwrap();
+    // A deletion waits for the rollup to pass the end of the journal, where its own rows are now.
+    build(300).unwrap();
+    let engine = Engine::open(dir.path()).unwrap();
+    let count = || Answer::of_sql(&engine, "SELECT count(celsius) FROM pump");
+    let all_rows = count().rows;
+
+    let first_hour = begin..=begin + 60 * MINUTE - 1;
+    let mut expiry = Deletion::of(&TableName::new("pump"), false, &first_hour);
+    expiry.targets[0].keeps_rollups = true;
+    store.delete_where(&expiry).unwrap();
+    // The shorter rollup replaces the other, which is no longer updated.
+    build(60).unwrap();
+
+    let answer = count();
+    assert_eq!(answer.rows, all_rows);
+    assert!(answer.notes.contains("may lack some"), "{answer:?}");
 }
 
 #[test]

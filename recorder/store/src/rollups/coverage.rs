@@ -44,6 +44,10 @@ pub struct Coverage {
     pub kept: Ranges,
     /// Windows that may lack expired rows.
     pub partial: Ranges,
+    /// Windows of `partial` that were built from rows before these expired. The others may be
+    /// empty, as those of a rollup that was added later.
+    #[serde(default)]
+    pub once_kept: Ranges,
     /// Windows of `kept` whose late rows are not in them yet.
     pub pending: Ranges,
     /// Where rows had expired before rollups counted them.
@@ -64,7 +68,8 @@ impl Coverage {
         let dirty = marks.dirty.outward(every);
         let unclean = gone.union(&dirty).union(&marks.inexact).outward(every);
         let partial = marks.lost.outward(every).within(built);
-        let kept = marks.expired.outward(every).within(built).minus(&partial);
+        let expired = marks.expired.outward(every).within(built);
+        let kept = expired.minus(&partial);
         Self {
             table,
             every,
@@ -74,6 +79,7 @@ impl Coverage {
             clean: built.minus(&unclean),
             pending: kept.within(&dirty),
             kept,
+            once_kept: expired.within(&partial),
             partial,
             uncounted: marks.uncounted,
         }

@@ -177,7 +177,7 @@ impl World {
     pub fn check_last_words(&mut self) -> Result<(), String> {
         let began = Instant::now();
         loop {
-            // The ovens go on reporting, which ends any `NoData` that a long step has caused.
+            // The ovens go on reporting, which ends any `NoData` of rows that have expired.
             self.write_ovens(0)?;
             let Some(plant) = &self.environment.plant else { return Ok(()) };
             plant.status.store(200, Ordering::Relaxed);

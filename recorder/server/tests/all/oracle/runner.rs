@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 
 use super::alerts::Plant;
 use super::check;
-use super::script::{Script, ScriptStep, Step, with_corrections};
+use super::script::{Script, ScriptStep, with_corrections};
 use super::world::{Shape, World};
 
 const MAX_SHRINK_TIME: Duration = Duration::from_secs(20);
@@ -37,23 +37,13 @@ pub fn run(shape: Shape, script: &[ScriptStep], tracing: Tracing) -> Result<(), 
 pub fn explore_with_alerts(shape: Shape, generate: fn(u64) -> Script) {
     for seed in seeds(1) {
         println!("seed {seed}");
-        let mut script = generate(seed);
-        script.retain_mut(|entry| without_retention(&mut entry.step));
         let mut world = World::with_plant(shape, Some(Plant::new(seed)));
-        assert_eq!(run_in(&mut world, &script, Tracing::On), Ok(()), "seed {seed}");
+        assert_eq!(run_in(&mut world, &generate(seed), Tracing::On), Ok(()), "seed {seed}");
         assert_eq!(world.check_last_words(), Ok(()), "seed {seed}");
         for node in world.nodes.drain(..) {
             node.kill();
         }
     }
-}
-
-/// Keeps all rows, since the ovens' would expire too. Returns whether anything is left of the step.
-fn without_retention(step: &mut Step) -> bool {
-    if let Step::Faulty(_, steps) = step {
-        steps.retain_mut(without_retention);
-    }
-    !matches!(step, Step::Keep(_) | Step::Alter(_))
 }
 
 fn run_in(world: &mut World, script: &[ScriptStep], tracing: Tracing) -> Result<(), Failure> {
