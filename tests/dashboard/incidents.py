@@ -40,6 +40,7 @@ async def test_an_incident_leads_to_its_cause_and_is_acknowledged(page, folder):
     await page.shows("acknowledged .* Acknowledged.")
 
     await page.click("Overview")
+    await page.until("document.querySelectorAll('.open-incidents td a').length === 1")
     await page.click("press7")
     await page.shows(r"^press pressure first \d+ % press temperature .* later \d+ %", ".signals")
     await page.shows(r"pressure \S+ \S+ 2[34]\.", ".incident > .signal-charts")

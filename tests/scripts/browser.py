@@ -100,12 +100,17 @@ class Tab:
                 f"""window.missed = false; addEventListener('click', event => {{
                   window.missed = !event.composedPath().includes({element});
                   if (missed) {{ event.preventDefault(); event.stopPropagation() }}
+                  const link = event.target.closest('a[href^="#/"]');
+                  window.leaving = link && link.href !== location.href ? event : undefined;
+                  addEventListener('hashchange', () => {{ window.leaving = undefined }}, {{once: true}});
                 }}, {{capture: true, once: true}})"""
             )
             await self.mouse("mouseMoved", x, y)
             await self.mouse("mousePressed", x, y, is_down=True)
             await self.mouse("mouseReleased", x, y)
             if not await self.js("window.missed"):
+                # The old page stays until the browser reports the new address, and the next step must not act on it.
+                await self.until("!window.leaving || leaving.defaultPrevented")
                 return
         raise RuntimeError(f"another element covers {element}")
 
