@@ -362,9 +362,12 @@ fn allow_all_topics(sites: &Sites, site: &str) -> BridgeOptions {
     BridgeOptions { allow: vec!["*".into()], deny: Vec::new(), ..sites.options(site) }
 }
 
-/// An anomaly of so many bytes.
+/// An anomaly of so many bytes, which compress to no less than three quarters.
 fn large_anomaly(point: &str, bytes: usize) -> Anomaly {
-    Anomaly { model: "m".repeat(bytes), ..anomaly(point, 1.0) }
+    let mut noise = vec![0_u8; bytes];
+    rand::fill(&mut noise[..]);
+    let model = noise.into_iter().map(|byte| char::from(b'0' + byte % 64)).collect();
+    Anomaly { model, ..anomaly(point, 1.0) }
 }
 
 /// RELIABLE, with writes that block for as long as it takes.
@@ -416,7 +419,7 @@ fn a_late_joiner_on_a_slow_link_gets_the_last_sample_of_every_instance() {
         received > sent as usize / 2,
         "other topics wait for the history: {received} of {sent}"
     );
-    assert!(link.carried() > INSTANCES as u64 * (8 << 10));
+    assert!(link.carried() > INSTANCES as u64 * (6 << 10));
     assert_eq!(link.breaks(), 0, "the link was lost on the way");
     assert_eq!(bridges.exchange.stats.missed.load(Ordering::Relaxed), 0);
 }

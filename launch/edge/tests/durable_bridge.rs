@@ -145,6 +145,16 @@ fn write(writer: &RawWriter, numbers: impl IntoIterator<Item = u32>, size: usize
     }
 }
 
+/// Like [`write`], for samples that have to take their full size on the link.
+fn write_noise(writer: &RawWriter, numbers: impl IntoIterator<Item = u32>, size: usize) {
+    for number in numbers {
+        let mut payload = [[0, 1, 0, 0], number.to_le_bytes()].concat();
+        payload.resize(size, 0);
+        rand::fill(&mut payload[8..]);
+        write_patiently(writer, &payload);
+    }
+}
+
 fn number(sample: &Sample) -> u32 {
     u32::from_le_bytes(sample.payload[4..8].try_into().unwrap())
 }
@@ -419,8 +429,8 @@ fn under_a_limit_the_higher_priority_goes_first_and_compressed_topics_take_littl
     cut_link(&link, &mine);
     let [bulk_writer, level_writer, alarm_writer] = &writers;
     write(bulk_writer, 0..200, 50_000);
-    write(level_writer, 0..200, KILOBYTE);
-    write(alarm_writer, 0..200, KILOBYTE);
+    write_noise(level_writer, 0..200, KILOBYTE);
+    write_noise(alarm_writer, 0..200, KILOBYTE);
     for topic in &topics {
         mine.await_logged(topic, 200);
     }
@@ -601,7 +611,7 @@ fn a_link_that_is_merely_slow_keeps_the_order_and_loses_nothing() {
     let writer = mine.writer("level", &Qos::reliable());
 
     std::thread::scope(|scope| {
-        scope.spawn(|| write(&writer, 0..6000, KILOBYTE));
+        scope.spawn(|| write_noise(&writer, 0..6000, KILOBYTE));
         assert_arrive_in_order(&reader, &writer, 0..6000);
     });
     assert!(mine.topic_status("level")["dropped"][0].is_null(), "{}", mine.topic_status("level"));

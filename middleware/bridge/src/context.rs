@@ -250,6 +250,7 @@ impl BridgeContext {
             revision: REVISION,
             takes_uploads: self.consumers.has_inbox,
             on_demand: self.store.options.on_demand.clone(),
+            keeps_history: true,
         }
     }
 

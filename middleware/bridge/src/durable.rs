@@ -35,12 +35,15 @@ pub use crate::status::{Behind, Dropped, Flow, Site, Status, forget};
 /// Whether bytes decode as a message of another site, and its fragments as batches. For fuzzing.
 #[doc(hidden)]
 pub fn is_message(bytes: &[u8]) -> bool {
-    use crate::link::batch::Batch;
+    use crate::link::batch::{Batch, History};
     use crate::link::message::{Message, Request};
 
     match Message::parse(bytes.to_vec().into()) {
         Some(Message::Request(_, Request::Data { fragments, .. })) => {
-            fragments.into_iter().all(|fragment| Batch::decode(fragment.bytes).is_some())
+            let mut history = History::default();
+            fragments
+                .into_iter()
+                .all(|fragment| Batch::decode(fragment.bytes, &mut history).is_some())
         }
         message => message.is_some(),
     }

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use crossbeam_channel::{Receiver, select};
 use tidewire_bus::now_ns;
 
-use super::batch::{Batch, MAX_BATCH_BYTES};
+use super::batch::{Batch, History, MAX_BATCH_BYTES};
 use super::message::{
     Fragment, Greeting, Interest, LANES_PER_TRACK, Message, Request, Response, VERSION, run_id,
 };
@@ -164,6 +164,7 @@ struct ReceiveLane {
     feed: Option<TrackFeed>,
     /// The fragments of an incomplete batch.
     parts: Vec<Bytes>,
+    history: History,
 }
 
 impl LinkReceiver {
@@ -415,9 +416,10 @@ impl ReceiveSession {
     ) -> Result<(), Refusal> {
         let lane_number = fragment.lane;
         let Some(whole) = self.assemble(fragment)? else { return Ok(()) };
-        let batch = Batch::decode(whole).ok_or(Refusal::Malformed)?;
-
         let lane = self.lanes.entry(lane_number).or_default();
+        let batch = Batch::decode(whole, &mut lane.history).ok_or(Refusal::Malformed)?;
+        self.unacked_bytes += batch.entries.iter().map(LogEntry::size).sum::<usize>();
+
         if let Some(meta) = batch.meta {
             let on_demand = meta.on_demand;
             let feed = open_feed(context, site, meta)?;

@@ -86,6 +86,8 @@ pub struct LinkSender {
 struct SendSession {
     /// Whether the site runs a release after 0.1.
     is_current_release: bool,
+    /// See [`Subscription::keeps_history`].
+    keeps_history: bool,
     /// A track's position in here is its number in the protocol.
     tracks: Vec<Track>,
     /// How many of the store's feeds were examined.
@@ -258,9 +260,11 @@ impl LinkSender {
         let now = self.now();
         let is_current_release = subscription.revision >= REVISION;
         tracing::info!(site = self.link.site, is_current_release, "a site has joined");
+        let keeps_history = subscription.keeps_history;
         store.subscribe(&self.link.site, subscription);
         self.session = Some(SendSession {
             is_current_release,
+            keeps_history,
             tracks: Vec::new(),
             known_feeds: 0,
             initial_feeds: store.feeds().len(),
@@ -443,6 +447,7 @@ impl SendSession {
             delivered: peer.delivered_mut(&feed.key),
             is_new: self.known_feeds > self.initial_feeds,
             is_current_release: self.is_current_release,
+            keeps_history: self.keeps_history,
             predecessors: self.predecessors_of(&feed),
         };
         feed.senders.add(&link.events);

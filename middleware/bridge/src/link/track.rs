@@ -17,7 +17,7 @@ use tidewire_bus::now_ns;
 use tidewire_idl::InstanceState;
 use tidewire_text::duration::saturating_nanos;
 
-use super::batch::Batch;
+use super::batch::{Batch, History};
 use super::message::{Fragment, Interest, LANES_PER_TRACK};
 use crate::Error;
 use crate::log::Cursor;
@@ -65,6 +65,8 @@ struct SendLane {
     indexes: Range<u64>,
     /// Whether a batch of this lane has described the feed to the site.
     is_described: bool,
+    /// `None` if the site keeps none.
+    history: Option<History>,
 }
 
 /// What a track needs to know of its session.
@@ -78,6 +80,8 @@ pub struct TrackStart<'a> {
     pub is_new: bool,
     /// Whether the site understands lists of writers, and reports its interest.
     pub is_current_release: bool,
+    /// Whether the site keeps a [`History`] of each lane.
+    pub keeps_history: bool,
     /// See [`Track::predecessors`].
     pub predecessors: Vec<usize>,
 }
@@ -117,6 +121,10 @@ pub struct Track {
 impl Track {
     pub fn new(feed: Arc<Feed>, start: TrackStart<'_>) -> Self {
         let live_cursor = if start.is_new { Cursor::new(0) } else { Cursor::at_end(&feed.log) };
+        let new_lane = || SendLane {
+            history: start.keeps_history.then(History::default),
+            ..SendLane::default()
+        };
         let mut track = Self {
             backlog: start.delivered.gaps(feed.log.indexes().start..live_cursor.index()).collect(),
             owes_history: feed.is_on_demand(),
@@ -129,7 +137,7 @@ impl Track {
             live_cursor,
             unconfirmed: VecDeque::new(),
             backlog_cursor: Cursor::new(0),
-            lanes: Default::default(),
+            lanes: [new_lane(), new_lane()],
             waiting: None,
             listed_version: None,
             last_message: 0,
@@ -375,8 +383,9 @@ impl Track {
             writers,
             entries: stored.into_iter().map(|stored| stored.entry).collect(),
         };
-        *lane =
-            SendLane { rest: batch.encode(self.feed.rule.compress), indexes, is_described: true };
+        lane.rest = batch.encode(self.feed.rule.compress, lane.history.as_mut());
+        lane.indexes = indexes;
+        lane.is_described = true;
         Ok(())
     }
 

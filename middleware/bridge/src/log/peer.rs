@@ -53,6 +53,10 @@ pub struct Subscription {
     /// Patterns of topics that it takes only while it has a reader.
     #[serde(default)]
     pub on_demand: Vec<String>,
+    /// Whether the site reads batches that are compressed with the history of their lane. Releases
+    /// before 0.3 do not.
+    #[serde(default)]
+    pub keeps_history: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
