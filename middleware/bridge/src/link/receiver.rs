@@ -27,6 +27,7 @@ use super::note::Note;
 use super::transport::{Link, wire_size};
 use crate::context::BridgeContext;
 use crate::log::Log;
+use crate::log::entry::LogEntry;
 use crate::log::feed::Feed;
 use crate::log::topic::{FeedMeta, FeedSource, WriterList};
 use crate::options::is_site;
@@ -60,6 +61,13 @@ const INTERESTS_INTERVAL: Duration = Duration::from_secs(2);
 /// Creating hundreds of feeds on disk takes seconds. Acknowledgements at this interval tell the
 /// site that the link is well.
 const BUSY_ACK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// An acknowledgement costs half as much as a small sample, so those of a trickle are this far
+/// apart.
+const TRICKLE_ACK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// More than this is acknowledged at once, since the site may be waiting for room.
+const MAX_TRICKLE_BYTES: usize = 32 << 10;
 
 /// How long the receiver waits for a message before it looks at paused feeds, at unsynced messages,
 /// or at the demand for feeds.
@@ -133,6 +141,11 @@ struct ReceiveSession {
     /// What the last acknowledgement said of `number` and `synced`.
     acked_number: u64,
     acked_synced: u64,
+    /// Until when the next acknowledgement waits for more messages, if it does.
+    ack_delayed_until: Option<Instant>,
+    /// What has come since the last acknowledgement: the bytes of the messages, and those of their
+    /// samples, which take room in the site's log.
+    unacked_bytes: usize,
     unsynced: VecDeque<PendingSync>,
     lanes: HashMap<u64, ReceiveLane>,
     /// The memory that the incomplete batches of all lanes take.
@@ -183,7 +196,7 @@ impl LinkReceiver {
     /// Runs until the bridge ends.
     pub fn run(mut self, requests: &Receiver<ReceivedRequest>) {
         while !self.context.has_ended() {
-            let timeout = self.session.as_ref().map_or(IDLE_SLEEP, ReceiveSession::poll_interval);
+            let timeout = self.session.as_ref().map_or(IDLE_SLEEP, ReceiveSession::timeout);
             let first = select! {
                 recv(requests) -> request => match request {
                     Ok(request) => Some(request),
@@ -200,6 +213,10 @@ impl LinkReceiver {
                 self.handle(request);
             }
             self.respond();
+        }
+
+        if let Some(session) = &mut self.session {
+            session.ack_delayed_until = None;
         }
         self.respond();
     }
@@ -287,6 +304,7 @@ impl LinkReceiver {
         if !is_keep_alive {
             self.link.is_site_active.store(true, Ordering::Relaxed);
             let bytes = wire_size(fragments.iter().map(|fragment| fragment.bytes.len()).sum());
+            session.unacked_bytes += bytes;
             if let Some(peer) = self.context.store.peers.lock().get_mut(&self.link.site) {
                 peer.received.add(bytes as u64, now_ns());
             }
@@ -300,6 +318,10 @@ impl LinkReceiver {
         }
         session.number = number;
         session.micros = (received - self.clock).as_micros() as u64;
+        // The site paces a backlog by the arrival of each message.
+        if behind > 0 || session.unacked_bytes >= MAX_TRICKLE_BYTES {
+            session.ack_delayed_until = None;
+        }
 
         if is_keep_alive && session.unsynced.is_empty() {
             // It has nothing to sync, so one acknowledgement says all.
@@ -359,10 +381,7 @@ impl LinkReceiver {
             session.synced = done.last_message;
         }
 
-        let has_received_more = session.number > session.acked_number;
-        // While more is coming, the next acknowledgement will report what is on disk.
-        let has_synced_all = session.synced > session.acked_synced && session.unsynced.is_empty();
-        if has_received_more || has_synced_all {
+        if session.time_until_ack() == Some(Duration::ZERO) {
             self.link.send(&session.acknowledge());
         }
     }
@@ -373,7 +392,26 @@ impl ReceiveSession {
         let Self { id, number, micros, synced, .. } = *self;
         self.acked_number = number;
         self.acked_synced = synced;
+        self.ack_delayed_until = Some(Instant::now() + TRICKLE_ACK_INTERVAL);
+        self.unacked_bytes = 0;
         Message::Response(id, Response::Ack { number, micros, synced, clock: Some(now_ns()) })
+    }
+
+    /// `None` if there is nothing to acknowledge.
+    fn time_until_ack(&self) -> Option<Duration> {
+        let has_received_more = self.number > self.acked_number;
+        // While more is coming, the next acknowledgement will report what is on disk.
+        let has_synced_all = self.synced > self.acked_synced && self.unsynced.is_empty();
+        if !has_received_more && !has_synced_all {
+            return None;
+        }
+        let now = Instant::now();
+        Some(self.ack_delayed_until.unwrap_or(now).saturating_duration_since(now))
+    }
+
+    /// How long the receiver may wait for a message.
+    fn timeout(&self) -> Duration {
+        self.poll_interval().min(self.time_until_ack().unwrap_or(IDLE_SLEEP))
     }
 
     fn poll_interval(&self) -> Duration {
