@@ -4,6 +4,7 @@
 //! A request has 5,000 points of 100 hosts, with two tags, two fields and a time. Results are median CPU times.
 
 use std::fmt::Write;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,10 +37,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let all = |between: &str| (0..points).map(json).collect::<Vec<_>>().join(between);
     let formats = [
         ("line protocol", Format::Lines, lines(points).into_bytes()),
+        ("line protocol, half negative", Format::Lines, signed(&lines(points), "usage=")),
         ("JSON, array", Format::Json, format!("[{}]", all(", ")).into_bytes()),
         ("JSON, lines", Format::Json, all("\n").into_bytes()),
         ("JSON, as Python writes it", Format::Json, python(&all("\n")).into_bytes()),
         ("CSV", Format::Csv(table.clone()), csv(points).into_bytes()),
+        ("CSV, half negative", Format::Csv(table.clone()), signed(&csv(points), ",eu,")),
         ("CSV, from Excel in Germany", Format::Csv(table), excel(&csv(points)).into_bytes()),
         ("Protobuf, points", Format::Protobuf, protobuf(points)),
         ("Protobuf, series", Format::Protobuf, series(points)),
@@ -89,6 +92,18 @@ fn lines(points: i64) -> String {
             writeln!(text, "cpu,host=host_{host},region=eu usage={usage},idle={idle} {}", time(at));
         text
     })
+}
+
+/// Puts a minus behind `before_number` in about every second line, in no simple order.
+fn signed(text: &str, before_number: &str) -> Vec<u8> {
+    let with_minus = format!("{before_number}-");
+    let lines = text.split_inclusive('\n').map(|line| {
+        let mut hasher = DefaultHasher::new();
+        line.hash(&mut hasher);
+        let is_negative = hasher.finish().is_multiple_of(2);
+        if is_negative { line.replace(before_number, &with_minus) } else { line.to_owned() }
+    });
+    lines.collect::<String>().into_bytes()
 }
 
 /// Adds the blanks of `json.dumps`.

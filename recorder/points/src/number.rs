@@ -6,8 +6,8 @@
 //! [`float`] (line protocol) and [`json`] (also used for CSV) each have three tiers, which all
 //! round correctly:
 //!
-//! 1. inlined code reads unsigned numbers with up to seven digits on each side of the point;
-//! 2. `long_…` reads a sign and up to 19 digits, also near the end of the input;
+//! 1. inlined code reads numbers with up to seven digits on each side of the point;
+//! 2. `long_…` reads up to 19 digits, also near the end of the input;
 //! 3. `library_…` hands the rest, such as exponents, to the standard library or to `serde_json`.
 
 use crate::name::read_word;
@@ -113,14 +113,29 @@ pub fn float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
 /// The first tier of [`float`].
 #[inline(always)]
 fn short_float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
-    let ShortDigits { number, digits, next } = short_digits(bytes, start)?;
-    let end = start + digits;
+    let (is_negative, digits_start) = sign(bytes, start)?;
+    let ShortDigits { number, digits, next } = short_digits(bytes, digits_start)?;
+    let end = digits_start + digits;
     if next != b'.' {
-        return ends_value(next).then_some((number as f64, end, next));
+        return ends_value(next).then_some((with_sign(number as f64, is_negative), end, next));
     }
 
     let fraction = short_digits(bytes, end + 1).filter(|fraction| ends_value(fraction.next))?;
-    Some((with_fraction(number, &fraction), end + 1 + fraction.digits, fraction.next))
+    let number = with_sign(with_fraction(number, &fraction), is_negative);
+    Some((number, end + 1 + fraction.digits, fraction.next))
+}
+
+/// Whether a number begins with a minus, and where its digits do.
+#[inline(always)]
+fn sign(bytes: &[u8], start: usize) -> Option<(bool, usize)> {
+    let is_negative = *bytes.get(start)? == b'-';
+    Some((is_negative, start + usize::from(is_negative)))
+}
+
+/// Sets the sign bit without a branch, which readings around zero would mispredict half the time.
+#[inline(always)]
+fn with_sign(magnitude: f64, is_negative: bool) -> f64 {
+    f64::from_bits(magnitude.to_bits() | u64::from(is_negative) << 63)
 }
 
 /// Returns `whole.fraction`, where each part has at most seven digits.
@@ -135,8 +150,7 @@ fn with_fraction(whole: u64, fraction: &ShortDigits) -> f64 {
 /// The second tier of [`float`].
 #[inline(never)]
 fn long_float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
-    let is_negative = *bytes.get(start)? == b'-';
-    let digits_start = start + usize::from(is_negative);
+    let (is_negative, digits_start) = sign(bytes, start)?;
     let (mut mantissa, mut offset) = append_digits(bytes, digits_start, 0);
     let mut digit_count = offset - digits_start;
     let mut decimals = 0;
@@ -152,7 +166,7 @@ fn long_float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
     }
 
     let number = divide(mantissa, POWERS_OF_TEN[decimals]);
-    Some((if is_negative { -number } else { number }, offset, next))
+    Some((with_sign(number, is_negative), offset, next))
 }
 
 /// Returns the correctly rounded quotient, even if a float cannot hold `number` exactly.
@@ -202,8 +216,8 @@ fn magnitude(bytes: &[u8], start: usize) -> Option<(u64, usize)> {
 /// A signed integer and the offset after it; `None` if it is invalid or needs the slow path.
 #[inline]
 pub fn signed(bytes: &[u8], start: usize) -> Option<(i64, usize)> {
-    let is_negative = *bytes.get(start)? == b'-';
-    let (number, offset) = magnitude(bytes, start + usize::from(is_negative))?;
+    let (is_negative, digits_start) = sign(bytes, start)?;
+    let (number, offset) = magnitude(bytes, digits_start)?;
     let number = i64::try_from(number).ok()?;
     Some((if is_negative { -number } else { number }, offset))
 }
@@ -266,21 +280,26 @@ impl Literal {
 /// chunk.
 #[inline]
 pub fn json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
-    let Some(ShortDigits { number, digits, next }) = short_digits(bytes, start) else {
+    let (is_negative, digits_start) = sign(bytes, start)?;
+    let Some(ShortDigits { number, digits, next }) = short_digits(bytes, digits_start) else {
         return long_json(bytes, start);
     };
-    let end = start + digits;
+    let end = digits_start + digits;
     // JSON forbids leading zeros, so the library will reject such a number.
-    let has_leading_zero = digits > 1 && bytes[start] == b'0';
+    let has_leading_zero = digits > 1 && bytes[digits_start] == b'0';
     if has_leading_zero || matches!(next, b'e' | b'E') {
         return library_json(bytes, start);
     }
     if next != b'.' {
-        return Some((Literal::Whole(number), end));
+        return if is_negative {
+            long_json(bytes, start)
+        } else {
+            Some((Literal::Whole(number), end))
+        };
     }
     match short_digits(bytes, end + 1) {
         Some(fraction) if !matches!(fraction.next, b'e' | b'E') => {
-            let number = with_fraction(number, &fraction);
+            let number = with_sign(with_fraction(number, &fraction), is_negative);
             Some((Literal::Float(number), end + 1 + fraction.digits))
         }
         _ => long_json(bytes, start),
@@ -290,8 +309,7 @@ pub fn json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
 /// The second tier of [`json`].
 #[inline(never)]
 fn long_json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
-    let is_negative = *bytes.get(start)? == b'-';
-    let digits_start = start + usize::from(is_negative);
+    let (is_negative, digits_start) = sign(bytes, start)?;
     let (whole, whole_end) = append_digits(bytes, digits_start, 0);
     let whole_digits = whole_end - digits_start;
     let next = *bytes.get(whole_end)?;
@@ -324,7 +342,7 @@ fn long_json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
     } else {
         divide(mantissa, power)
     };
-    Some((Literal::Float(if is_negative { -number } else { number }), end))
+    Some((Literal::Float(with_sign(number, is_negative)), end))
 }
 
 /// The last tier of [`json`].
@@ -358,6 +376,7 @@ mod tests {
             let mut text: String =
                 (0..digits).map(|_| char::from(rng.random_range(b'0'..=b'9'))).collect();
             text.insert(rng.random_range(0..=digits), '.');
+            texts.push(format!("-{text}"));
             texts.push(text);
             texts.push(f64::from_bits(rng.random::<u64>() & !(1 << 62)).to_string());
         }
@@ -426,8 +445,10 @@ mod tests {
                 Ok(serde_json::Value::Number(number)) => Some(number),
                 _ => None,
             };
-            let found =
-                json(format!("{text},").as_bytes(), 0).filter(|(_, end)| *end == text.len());
+            // The first tier reads whole words, so it needs more bytes after the number.
+            let found = json(format!("{text},\"another\":1").as_bytes(), 0);
+            assert_eq!(found, json(format!("{text},").as_bytes(), 0), "{text}");
+            let found = found.filter(|(_, end)| *end == text.len());
             let found = found.and_then(|(number, _)| match number {
                 Literal::Whole(number) => Some(number.into()),
                 Literal::Negative(number) => Some(number.into()),

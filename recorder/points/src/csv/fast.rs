@@ -153,7 +153,8 @@ fn read_number(bytes: &[u8], mut offset: usize, separator: u8) -> Option<(Option
     }
 
     // A minus on its own stands for a missing number.
-    if first.is_ascii_digit() || (first == b'-' && !is_end(*bytes.get(offset + 1)?)) {
+    let after_sign = *bytes.get(offset + usize::from(first == b'-'))?;
+    if after_sign.is_ascii_digit() {
         let (number, end) = number::json(bytes, offset)?;
         return is_end(*bytes.get(end)?).then_some((Some(number), end));
     }
