@@ -88,6 +88,11 @@ impl Column {
         self.holds_times
     }
 
+    /// Whether its numbers have a decimal comma, so that a point separates thousands.
+    pub fn has_decimal_comma(&self) -> bool {
+        self.kind == Kind::Number && self.decimal == ','
+    }
+
     /// Whether each of its numbers has a unit suffix.
     pub fn is_measured(&self) -> bool {
         self.unit_suffix.is_some()
@@ -144,6 +149,12 @@ impl Column {
         let text = self.without_unit(text);
         if self.kind == Kind::Text {
             return Ok(self.parse_or_nan(text, missing));
+        }
+        if self.kind == Kind::Number
+            && missing.is_empty()
+            && let Some(number) = number::common_value(text, self.decimal)
+        {
+            return Ok(Cell::Number(number));
         }
 
         match classify(text, missing) {

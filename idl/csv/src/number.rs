@@ -3,6 +3,8 @@
 //! A point or a comma may be the decimal sign or separate thousands. [`shape`] says which readings
 //! one cell allows; once the column has settled its decimal sign, [`value`] reads the cell.
 
+use crate::precision::KEPT_DIGITS;
+
 /// Units that may follow their number without a space.
 const UNIT_SYMBOLS: [char; 3] = ['%', '‰', '°'];
 
@@ -53,17 +55,22 @@ pub(crate) fn shape(cell: &str) -> Option<NumberShape> {
         return Some(shape);
     }
 
-    let unsigned = cell.trim_start_matches(['+', '-', '−']);
-    let signs = cell.chars().count() - unsigned.chars().count();
-    if signs > 1 {
+    if !cell.bytes().all(may_be_in_number) {
         return None;
     }
+
+    let unsigned = cell.strip_prefix(['+', '-', '−']).unwrap_or(cell);
     let mantissa = without_exponent(unsigned)?;
     let has_exponent = mantissa.len() < unsigned.len();
     mantissa_shape(mantissa, has_exponent)
 }
 
-/// A shortcut for `-12` and `12.5`, as most numbers are written. `None` decides nothing.
+/// Turns most words and times away cheaply. Some spacers and one minus are not ASCII.
+fn may_be_in_number(byte: u8) -> bool {
+    matches!(byte, b'0'..=b'9' | b'+'..=b'.' | b'e' | b'E' | b' ' | b'\'' | 0x80..)
+}
+
+/// A shortcut for `-12`, `12.5` and `12,5`, as most numbers are written. `None` decides nothing.
 fn common_shape(cell: &[u8]) -> Option<NumberShape> {
     let unsigned = cell.strip_prefix(b"-").unwrap_or(cell);
     let digits = unsigned.iter().take_while(|byte| byte.is_ascii_digit()).count();
@@ -74,8 +81,37 @@ fn common_shape(cell: &[u8]) -> Option<NumberShape> {
             let is_ambiguous = may_be_thousands(whole, fraction);
             Some(if is_ambiguous { NumberShape::EitherPoint } else { NumberShape::Point })
         }
+        (whole, [b',', fraction @ ..]) if fraction.iter().all(u8::is_ascii_digit) => {
+            let is_ambiguous = may_be_thousands(whole, fraction);
+            Some(if is_ambiguous { NumberShape::EitherComma } else { NumberShape::Comma })
+        }
         _ => None,
     }
+}
+
+/// A shortcut for the [`value`] of a cell that has only a minus, a few digits and the `decimal`
+/// sign. `None` decides nothing.
+pub(crate) fn common_value(cell: &str, decimal: char) -> Option<f64> {
+    let unsigned = cell.strip_prefix('-').unwrap_or(cell);
+    if unsigned.len() > KEPT_DIGITS || !unsigned.starts_with(|c: char| c.is_ascii_digit()) {
+        return None;
+    }
+
+    let mut mantissa = 0_i64;
+    let mut divisor = None;
+    for byte in unsigned.bytes() {
+        if byte.is_ascii_digit() {
+            mantissa = 10 * mantissa + i64::from(byte - b'0');
+            divisor = divisor.map(|divisor: i64| 10 * divisor);
+        } else if char::from(byte) == decimal && divisor.is_none() {
+            divisor = Some(1);
+        } else {
+            return None;
+        }
+    }
+    // Both operands are exact, so the quotient is correctly rounded.
+    let magnitude = mantissa as f64 / divisor.unwrap_or(1) as f64;
+    Some(if unsigned.len() < cell.len() { -magnitude } else { magnitude })
 }
 
 /// What precedes the exponent, if there is one. `None` if the exponent is malformed.
@@ -87,7 +123,7 @@ fn without_exponent(number: &str) -> Option<&str> {
 
 /// The shape of digits with any points and commas ("marks") between them.
 fn mantissa_shape(mantissa: &str, has_exponent: bool) -> Option<NumberShape> {
-    let Some(last_mark) = mantissa.rfind(['.', ',']) else {
+    let Some(last_mark) = mantissa.bytes().rposition(|byte| matches!(byte, b'.' | b',')) else {
         return is_integer(mantissa).then_some(NumberShape::Whole);
     };
     let whole = &mantissa[..last_mark];
@@ -97,9 +133,8 @@ fn mantissa_shape(mantissa: &str, has_exponent: bool) -> Option<NumberShape> {
     }
 
     let last_is_point = mantissa[last_mark..].starts_with('.');
-    let points = mantissa.matches('.').count();
-    let commas = mantissa.matches(',').count();
-    match (points, commas) {
+    let count = |mark: u8| mantissa.bytes().filter(|byte| *byte == mark).count();
+    match (count(b'.'), count(b',')) {
         (1, 0) | (0, 1) => {
             let is_valid = if whole.is_empty() { !fraction.is_empty() } else { is_integer(whole) };
             let is_ambiguous =
@@ -135,7 +170,7 @@ fn is_integer(text: &str) -> bool {
 
 /// Whether a text is digits with `mark` between all thousands.
 fn is_grouped_by(text: &str, mark: char) -> bool {
-    text.split(mark).enumerate().all(|(index, group)| {
+    text.split([mark]).enumerate().all(|(index, group)| {
         let min_digits = if index == 0 { 1 } else { 3 };
         (min_digits..=3).contains(&group.len()) && all_digits(group)
     })
@@ -248,6 +283,31 @@ mod tests {
         ] {
             assert_eq!(split_unit(cell), right, "{cell}");
         }
+    }
+
+    #[test]
+    fn the_shortcuts_agree_with_the_general_rules() {
+        let mut shortened = 0;
+        for number in (0..200_000_u64).map(|index| index.pow(3) / 7) {
+            let mut digits = number.to_string();
+            let mark = [".", ",", ""][number as usize % 3];
+            digits.insert_str(number as usize % 11 % (digits.len() + 1), mark);
+            let cell = format!("{}{digits}", ["", "-"][number as usize % 2]);
+
+            if let Some(shape) = common_shape(cell.as_bytes()) {
+                assert_eq!(Some(shape), mantissa_shape(&digits, false), "{cell}");
+            }
+            for decimal in ['.', ','] {
+                let Some(short) = common_value(&cell, decimal) else { continue };
+                assert_eq!(
+                    Some(short.to_bits()),
+                    value(&cell, decimal).map(f64::to_bits),
+                    "{cell}"
+                );
+                shortened += 1;
+            }
+        }
+        assert!(shortened > 100_000, "{shortened}");
     }
 
     #[test]

@@ -304,11 +304,12 @@ impl Reading {
             .parse_time(&cell_at)
             .map_err(|error| RowError { is_below: self.may_be_footer(cells), ..error })?;
 
-        let values = self.table.columns.iter().map(|column| {
+        let mut values = Vec::with_capacity(self.table.columns.len());
+        for column in &self.table.columns {
             let text = cell_at(column.cell_index).unwrap_or_default();
-            column.parse_checked(text, &self.table.missing)
-        });
-        Ok(Some(Row { line, time_ns, cells: values.collect::<Result<_, _>>()? }))
+            values.push(column.parse_checked(text, &self.table.missing)?);
+        }
+        Ok(Some(Row { line, time_ns, cells: values }))
     }
 
     fn parse_time<'r>(

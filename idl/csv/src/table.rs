@@ -3,6 +3,7 @@
 //! The layout (delimiter, header, first row) is detected from the beginning of the file. The types
 //! of the columns and the format of the times are then inferred from all rows.
 
+use std::borrow::Cow;
 use std::io::Read;
 use std::path::Path;
 
@@ -143,8 +144,12 @@ fn detect_layout(
     if is_cut && let Some(last_line_end) = head.iter().rposition(|byte| *byte == b'\n') {
         head.truncate(last_line_end + 1);
     }
-    let head = String::from_utf8_lossy(&head);
+    // The strict check is much faster, and fails only where a line was cut within a character.
+    let head = str::from_utf8(&head).map_or_else(|_| String::from_utf8_lossy(&head), Cow::from);
 
+    if let Some(layout) = layout::detect_regular(path, &head, options, source.header_line) {
+        return Ok(layout);
+    }
     let layout = layout::detect(path, &head, options, source.header_line);
     // If the line that was cut off took half of the bytes, it is the likelier cause of a failure.
     let has_lost_long_line = is_cut && head.len() as u64 <= HEAD_BYTES / 2;

@@ -157,21 +157,23 @@ struct LineTracker {
 impl LineTracker {
     /// Turns each CR into an LF, and drops the LF of a CR LF.
     fn normalize_line_ends(&mut self, text: &mut Vec<u8>) {
-        if !self.after_cr && !text.contains(&b'\r') {
-            return;
+        let Some(&last) = text.last() else { return };
+        let mut read = usize::from(self.after_cr && text[0] == b'\n');
+        let mut written = 0;
+        self.after_cr = last == b'\r';
+
+        while let Some(len) = memchr::memchr(b'\r', &text[read..]) {
+            text.copy_within(read..read + len, written);
+            read += len + 1;
+            read += usize::from(text.get(read) == Some(&b'\n'));
+            text[written + len] = b'\n';
+            written += len + 1;
         }
-        text.retain_mut(|byte| {
-            let completes_cr_lf = *byte == b'\n' && self.after_cr;
-            self.after_cr = *byte == b'\r';
-            if self.after_cr {
-                *byte = b'\n';
-            }
-            !completes_cr_lf
-        });
+        text.drain(written..read);
     }
 
     fn advance(&mut self, text: &[u8]) {
-        self.line += text.iter().filter(|byte| **byte == b'\n').count();
+        self.line += memchr::memchr_iter(b'\n', text).count();
         self.column = match text.iter().rposition(|byte| *byte == b'\n') {
             Some(last_line_end) => text.len() - last_line_end,
             None => self.column + text.len(),

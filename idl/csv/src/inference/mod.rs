@@ -120,8 +120,10 @@ impl<'a> Inference<'a> {
         }
 
         self.valid_rows += 1;
-        for (stats, cell) in self.column_stats.iter_mut().zip(row) {
-            stats.add(line, cell, &self.options.missing);
+        for (index, (stats, cell)) in self.column_stats.iter_mut().zip(row).enumerate() {
+            if !self.time_columns.is_date_or_clock(index) {
+                stats.add(line, cell, &self.options.missing);
+            }
         }
         Ok(())
     }

@@ -165,6 +165,9 @@ impl ColumnStats {
 
     /// The first text proposes a unit, and any text without that unit rules it out for good.
     fn track_unit(&mut self, line: u64, text: &str) {
+        if self.texts > 1 && self.with_unit.is_none() {
+            return;
+        }
         let Some((number, unit)) = number::split_unit(text) else {
             self.with_unit = None;
             return;

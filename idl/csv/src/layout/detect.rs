@@ -18,6 +18,42 @@ const WINCC_FIRST_COLUMN: &str = "VarName";
 /// The first cell of the line on which WinCC ends a log.
 const WINCC_COUNT: &str = "$RT_COUNT$";
 
+/// How many lines [`detect_regular`] examines closely.
+const EXAMINED_LINES: usize = 40;
+
+/// A shortcut for [`detect`], if the head is a header and then many rows of its width, each of which
+/// begins with a digit. `None` decides nothing.
+pub(crate) fn detect_regular(
+    path: &Path,
+    head: &str,
+    options: &Options,
+    header_line: Option<u64>,
+) -> Option<Layout> {
+    let (end, _) = head.match_indices('\n').nth(EXAMINED_LINES)?;
+    let mut layout = detect(path, &head[..=end], options, header_line).ok()?;
+    if layout.header_line != Some(1) || layout.dialect.skipped_lines != 1 || head.contains('"') {
+        return None;
+    }
+
+    let separator = layout.dialect.separator;
+    let width = layout.names.len();
+    let is_regular = |line: &str| {
+        let separators = line.bytes().filter(|byte| *byte == separator).count();
+        separators + 1 == width && line.starts_with(|c: char| c.is_ascii_digit())
+    };
+    let rows = head.lines().skip(1);
+    if !rows.clone().all(is_regular) {
+        return None;
+    }
+
+    let cells = |line: &str| {
+        line.split([char::from(separator)]).map(|cell| cell.trim().to_owned()).collect()
+    };
+    layout.rows = rows.take(SAMPLED_ROWS).map(cells).collect();
+    // Rows whose last cells are empty count as narrower, and may be left out of the sample.
+    layout.rows.iter().all(|row| !row[width - 1].is_empty()).then_some(layout)
+}
+
 /// Detects the layout from the first lines of a file, each of which ends in `\n`.
 pub(crate) fn detect(
     path: &Path,
@@ -111,6 +147,9 @@ impl LayoutDetector<'_> {
         let mut best = None;
         let mut best_score = f64::NEG_INFINITY;
         for &separator in candidates {
+            if !head.as_bytes().contains(&separator) {
+                continue;
+            }
             let dialect = dialect_with(separator);
             let lines = split_lines(self.path, head, &dialect, self.options);
             let Some(width) = usual_width(&lines) else { continue };

@@ -9,7 +9,7 @@ mod header;
 mod split_line;
 mod toa5;
 
-pub(crate) use detect::detect;
+pub(crate) use detect::{detect, detect_regular};
 
 use crate::options::normal;
 use crate::source::Dialect;

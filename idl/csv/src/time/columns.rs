@@ -79,6 +79,11 @@ impl TimeColumns {
         self.indices()[0]
     }
 
+    /// Whether a cell is the date or the time of day of a pair. Neither shows a decimal sign.
+    pub fn is_date_or_clock(&self, cell: usize) -> bool {
+        matches!(*self, Self::DateAndClock { date, clock } if cell == date || cell == clock)
+    }
+
     pub(super) fn with_meridiem(self, meridiem: usize) -> Self {
         Self::WithMeridiem { time: Box::new(self), meridiem }
     }
@@ -100,7 +105,10 @@ impl TimeColumns {
 
         match self {
             Self::One(index) => Cow::Borrowed(trimmed(*index)),
-            Self::DateAndClock { .. } | Self::Joined(_) => self.join(trimmed, " "),
+            Self::DateAndClock { date, clock } => {
+                join_parts(&[trimmed(*date), trimmed(*clock)], " ")
+            }
+            Self::Joined(_) => self.join(trimmed, " "),
             Self::SecondsAndFraction { seconds, fraction, places } => {
                 decimal_seconds(trimmed(*seconds), trimmed(*fraction), *places)
             }
@@ -121,7 +129,7 @@ impl TimeColumns {
 
     fn join<'r>(&self, cell_at: impl Fn(usize) -> &'r str, separator: &str) -> Cow<'r, str> {
         let cells: Vec<&str> = self.indices().into_iter().map(cell_at).collect();
-        if cells.contains(&"") { NO_TIME } else { cells.join(separator).into() }
+        join_parts(&cells, separator)
     }
 
     /// The texts of the first rows' times.
@@ -168,6 +176,10 @@ impl TimeColumns {
             self.option(layout)
         )
     }
+}
+
+fn join_parts(parts: &[&str], separator: &str) -> Cow<'static, str> {
+    if parts.contains(&"") { NO_TIME } else { parts.join(separator).into() }
 }
 
 /// Joins `12` and `7` with three places to `12.007`.

@@ -251,10 +251,11 @@ impl<'a> TimeCursor<'a> {
         digits
     }
 
-    /// A number with a digit count in `lengths`.
+    /// A number with a digit count in `lengths`, which are at most 4.
     fn number(&mut self, lengths: RangeInclusive<usize>) -> Option<i16> {
         let digits = self.digits();
-        if lengths.contains(&digits.len()) { digits.parse().ok() } else { None }
+        let append = |number: i16, digit: u8| 10 * number + i16::from(digit - b'0');
+        lengths.contains(&digits.len()).then(|| digits.bytes().fold(0, append))
     }
 
     /// One of `names`, or at least its first three letters and perhaps a point. Returns its index.
@@ -263,8 +264,10 @@ impl<'a> TimeCursor<'a> {
         if word.len() < 3 {
             return None;
         }
-        let word = word.to_lowercase();
-        let index = names.iter().position(|name| name.starts_with(&word))?;
+        let begins_with_word = |name: &&str| {
+            name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
+        };
+        let index = names.iter().position(begins_with_word)?;
         self.eat('.');
         Some(index)
     }
@@ -433,10 +436,10 @@ impl TimeCursor<'_> {
     /// Reads AM or PM, and returns the hour at which that half of the day starts.
     fn meridiem(&mut self) -> Option<i8> {
         self.skip(&[' ', '\u{a0}', '\u{202f}']);
-        let word = self.take_while(|c| c.is_alphabetic() || c == '.').to_lowercase();
-        match word.as_str() {
-            "am" | "a.m." => Some(0),
-            "pm" | "p.m." => Some(12),
+        let word = self.take_while(|c| c.is_alphabetic() || c == '.');
+        match word.as_bytes() {
+            [b'a' | b'A', b'm' | b'M'] | [b'a' | b'A', b'.', b'm' | b'M', b'.'] => Some(0),
+            [b'p' | b'P', b'm' | b'M'] | [b'p' | b'P', b'.', b'm' | b'M', b'.'] => Some(12),
             _ => None,
         }
     }

@@ -29,6 +29,7 @@ pub(crate) mod listed;
 pub(crate) mod names;
 mod parser;
 mod parts;
+mod same_day;
 mod sample;
 mod spec;
 pub(crate) mod spread;

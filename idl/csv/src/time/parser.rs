@@ -12,6 +12,7 @@ use super::count_unit::OtherUnitRows;
 use super::error::TimeError;
 use super::fold::{FoldResolver, LocalTime};
 use super::format::ParsedTime;
+use super::same_day::SameDay;
 use super::spec::TimeSpec;
 use super::spread::{MAX_GAP, PRESENT, Spread, era_of};
 use super::zones;
@@ -21,6 +22,7 @@ use crate::epoch::{SECOND, is_sentinel};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TimeParser {
     previous_time: Option<i128>,
+    same_day: SameDay,
     folds: FoldResolver,
     /// The accepted times, for the note on those that lie far from the others.
     spread: Spread,
@@ -38,7 +40,7 @@ impl TimeParser {
         text: &str,
         cell_at: &dyn Fn(usize) -> Option<&'r str>,
     ) -> Result<i64, TimeError> {
-        let time = match spec.format.parse(text, spec.decimal).ok_or(TimeError::Invalid)? {
+        let time = match self.same_day.parse(spec, text).ok_or(TimeError::Invalid)? {
             ParsedTime::Instant(time) => self.check_plausible(spec, time)?,
             ParsedTime::Count { count, unit } => self.resolve_count(spec, count, unit, text)?,
             ParsedTime::Civil(civil) => self.resolve_civil(spec, civil, cell_at)?,
