@@ -231,3 +231,22 @@ fn a_time_in_another_unit_is_read_and_a_placeholder_is_refused() {
         assert!(found.contains(&row.into()), "{row}");
     }
 }
+
+#[test]
+fn a_point_separates_thousands_where_the_comma_is_the_decimal_sign() {
+    let expected = ["m 1777636800000000000 v=Float(12.5)", "m 1777636810000000000 v=Float(1234.0)"];
+    for [first, second] in [
+        ["2026-05-01 12:00:00", "2026-05-01 12:00:10"],
+        ["1777636800", "1777636810"],
+        ["01.05.2026 12:00:00", "01.05.2026 12:00:10"],
+    ] {
+        assert_eq!(valid_rows(&[], &format!("time;v\n{first};12,5\n{second};1.234\n")), expected);
+    }
+}
+
+#[test]
+fn a_number_can_mark_a_missing_value() {
+    let text = "time,v,w\n2026-05-01T12:00:00Z,-9999,1.5\n";
+
+    assert_eq!(valid_rows(&[("missing", "-9999")], text), ["m 1777636800000000000 w=Float(1.5)"]);
+}

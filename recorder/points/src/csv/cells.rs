@@ -57,16 +57,17 @@ pub struct RawCell<'r> {
 }
 
 /// Splits a row into its cells. A quote that is never closed reaches to the end of the row.
-pub fn split(row: &str, separator: u8) -> Vec<RawCell<'_>> {
+/// `width` is how many are expected.
+pub fn split(row: &str, separator: u8, width: usize) -> Vec<RawCell<'_>> {
     let bytes = row.as_bytes();
-    let mut cells = Vec::new();
+    let mut cells = Vec::with_capacity(width);
     let mut start = 0;
     while start <= row.len() {
         // A cell is an optional quoted part, followed by plain text up to the separator.
         let is_quoted = bytes.get(start) == Some(&b'"');
         let plain_start =
             if is_quoted { skip_quoted(bytes, start).unwrap_or(row.len()) } else { start };
-        let plain_len = memchr::memchr(separator, &bytes[plain_start..]);
+        let plain_len = bytes[plain_start..].iter().position(|byte| *byte == separator);
         let end = plain_len.map_or(row.len(), |len| plain_start + len);
         let plain = &row[plain_start..end];
 
@@ -105,13 +106,13 @@ mod tests {
             let found = find_row_end(text.as_bytes(), b',');
             assert_eq!(found, end_at, "{text}");
             let RowEnd::LineFeed(line_feed) = found else { continue };
-            let split = split(&text[..line_feed], b',');
+            let split = split(&text[..line_feed], b',', 2);
             let split: Vec<&str> = split.iter().map(|cell| &*cell.text).collect();
             assert_eq!(split, cells, "{text}");
         }
         assert_eq!(find_row_end(b"a,b", b','), RowEnd::Unterminated);
         assert_eq!(find_row_end(b"a,\"b\n", b','), RowEnd::InsideQuotes);
         assert_eq!(find_row_end(b"\"a\"", b','), RowEnd::Unterminated);
-        assert_eq!(split("a;\"b", b';')[1].text, "b");
+        assert_eq!(split("a;\"b", b';', 2)[1].text, "b");
     }
 }

@@ -23,6 +23,9 @@ pub struct Layout {
     pub separator: u8,
     /// How times are written.
     pub times: Times,
+    /// Whether each number means what it does in JSON. It does not where `1.234` is 1234, or where
+    /// `-9999` marks a missing value.
+    has_plain_numbers: bool,
     /// The role of each cell of a row.
     pub roles: Vec<CellRole>,
     field_names: Vec<String>,
@@ -64,7 +67,11 @@ impl Layout {
         }
 
         let (time_cell, times) = reading.times();
+        let is_numeric = |marker: &String| marker.bytes().any(|byte| byte.is_ascii_digit());
+        let has_plain_numbers = !reading.columns().iter().any(Column::has_decimal_comma)
+            && !options.missing.iter().any(is_numeric);
         let mut layout = Self {
+            has_plain_numbers,
             measurement: options.measurement.clone(),
             separator: reading.separator(),
             times,
@@ -176,8 +183,10 @@ impl Layout {
         shape
     }
 
-    pub fn has_decimals(&self) -> bool {
-        self.decimal_columns.iter().any(Option::is_some)
+    /// Whether the fast path can read the table's times and numbers.
+    pub fn suits_fast_path(&self) -> bool {
+        let has_decimals = self.decimal_columns.iter().any(Option::is_some);
+        self.times != Times::Other && self.has_plain_numbers && !has_decimals
     }
 }
 

@@ -168,8 +168,8 @@ impl<'a> CsvReader<'a> {
                 None => layout.bind(&mut self.builder),
             };
 
-            // Only the slow path reads decimals. It does not flush new heads by itself.
-            if !layout.has_decimals() {
+            // The slow path does not flush new heads by itself.
+            if layout.suits_fast_path() {
                 offset = self.read_fast(&layout, shape, bytes, offset);
             } else if self.builder.should_flush_heads() {
                 self.builder.flush_heads();

@@ -13,7 +13,7 @@ use super::layout::{CellRole, Layout};
 use super::options::as_parameters;
 use super::row::{PendingRow, RowRejection};
 use crate::PointError;
-use crate::number::{self, Literal};
+use crate::number::Literal;
 use crate::position::Position;
 use crate::report::TOO_OLD;
 use crate::retry::MAX_RESCANS;
@@ -120,7 +120,7 @@ impl CsvReader<'_> {
             InvalidRow::new(error.valid_up_to(), reason)
         })?;
 
-        let cells = cells::split(text, layout.separator);
+        let cells = cells::split(text, layout.separator, layout.roles.len());
         let cell_texts: Vec<&str> = cells.iter().map(|cell| &*cell.text).collect();
         let parsed = match layout.reading.row(self.line_number, &cell_texts) {
             Ok(Some(parsed)) => parsed,
@@ -237,10 +237,11 @@ fn set_decimal(
 
 /// Parses the text of a number again, since the float `parsed` may have rounded a large integer.
 fn exact_literal(parsed: f64, text: &str) -> Literal {
-    // Without a delimiter, the parser would wait for more digits.
-    let delimited = format!("{text},");
-    match number::json(delimited.as_bytes(), 0) {
-        Some((literal, end)) if end == text.len() => literal,
-        _ => Literal::Float(parsed),
+    if let Ok(whole) = text.parse() {
+        Literal::Whole(whole)
+    } else if let Ok(negative @ ..0) = text.parse() {
+        Literal::Negative(negative)
+    } else {
+        Literal::Float(parsed)
     }
 }
