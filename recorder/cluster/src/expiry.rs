@@ -35,7 +35,10 @@ pub async fn commit_order(recorder: &Arc<Recorder>, store: &Store) {
     let clocks = clocks_of_voters(recorder, local_order.time).await;
     let Some(time) = time_of_majority(clocks) else { return };
 
-    let order = ExpiryOrder { time, ..local_order };
+    // IMPORTANT: the rules are read after the time. They may have become longer while the voters
+    // were asked, and the shorter ones never held at this time.
+    let Some(current_order) = block_in_place(|| store.expiry_order()) else { return };
+    let order = ExpiryOrder { time, ..current_order };
     let header = CommandHeader { expiry: Some(order), ..CommandHeader::default() };
     if let Err(error) = recorder.submit(header, Vec::new()).await {
         tracing::debug!(%error, "the time of retention was not committed");
