@@ -29,6 +29,9 @@ pub(crate) fn lists_from_json(texts: &StringArray, ty: &DataType) -> Result<Arra
 impl ColumnBuffer {
     /// Appends one row. If the text is not JSON, it fails and leaves the rows as they were.
     pub(crate) fn push_json(&mut self, text: &str) -> serde_json::Result<()> {
+        if self.push_short_floats(text.as_bytes()) {
+            return Ok(());
+        }
         let rows = self.len();
         let mut parser = serde_json::Deserializer::from_str(text);
         let parsed = JsonAppender(self).deserialize(&mut parser).and_then(|()| parser.end());
@@ -37,6 +40,57 @@ impl ColumnBuffer {
         }
         parsed
     }
+
+    /// A shortcut for the usual list, such as `[1.5,-2.25]`. If it returns `false`, it has appended
+    /// nothing.
+    fn push_short_floats(&mut self, text: &[u8]) -> bool {
+        let ColumnData::List { ends, items, .. } = &mut self.data else { return false };
+        let ColumnData::F64(floats) = &mut items.data else { return false };
+        let Some(mut rest) = text.strip_prefix(b"[") else { return false };
+
+        let before = floats.len();
+        while let Some((float, after)) = short_float(rest) {
+            floats.push(float);
+            if after == b"]" {
+                items.valid.append_n_non_nulls(floats.len() - before);
+                ends.push(floats.len());
+                self.valid.append_non_null();
+                return true;
+            }
+            rest = after.strip_prefix(b",").unwrap_or_default();
+        }
+        floats.truncate(before);
+        false
+    }
+}
+
+/// A float holds any integer of this many digits exactly.
+const MAX_SHORT_DIGITS: usize = 15;
+
+/// Parses a number with a point and few digits, and returns it with the text after it.
+#[inline]
+fn short_float(text: &[u8]) -> Option<(f64, &[u8])> {
+    let unsigned = text.strip_prefix(b"-").unwrap_or(text);
+    let mut mantissa = 0_i64;
+    let mut append_digits = |text: &[u8]| {
+        let mut count = 0;
+        while let Some(digit @ b'0'..=b'9') = text.get(count) {
+            mantissa = mantissa.wrapping_mul(10).wrapping_add(i64::from(digit - b'0'));
+            count += 1;
+        }
+        count
+    };
+
+    let whole_digits = append_digits(unsigned);
+    let fraction = unsigned[whole_digits..].strip_prefix(b".")?;
+    let decimals = append_digits(fraction);
+    let is_json = decimals > 0 && (whole_digits == 1 || (whole_digits > 1 && unsigned[0] != b'0'));
+    if !is_json || whole_digits + decimals > MAX_SHORT_DIGITS {
+        return None;
+    }
+    // Both operands are exact, so the quotient is correctly rounded.
+    let magnitude = mantissa as f64 / 10_i64.pow(decimals as u32) as f64;
+    Some((if unsigned.len() < text.len() { -magnitude } else { magnitude }, &fraction[decimals..]))
 }
 
 /// Appends the next value of a parser.
@@ -158,5 +212,37 @@ fn untyped(json: Json) -> Value {
         Json::Object(members) => Value::Struct(
             members.into_iter().map(|(name, member)| (name, untyped(member))).collect(),
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::arrow::array::AsArray;
+    use datafusion::arrow::datatypes::Float64Type;
+
+    use super::*;
+
+    #[test]
+    fn lists_of_floats_are_read_as_serde_json_reads_them() {
+        let numbers =
+            "0.1 -0.0 12.50 7 -3.25e2 0.30000000000000004 99999999999999.9 01.5 1. .5 - null";
+        let numbers = || numbers.split(' ');
+        let pairs =
+            numbers().flat_map(|one| numbers().map(move |other| format!("[{one},{other}]")));
+        let odd = ["[]", "[1.5", "[1.5,]", "[1.5]]", "[1.5 2.5]", "[1.5, 2.5]"].map(String::from);
+
+        let mut column = ColumnBuffer::new(&DataType::new_list(DataType::Float64, true));
+        let mut expected: Vec<Vec<Option<f64>>> = Vec::new();
+        for text in pairs.chain(odd) {
+            let parsed = serde_json::from_str(&text).ok();
+            assert_eq!(column.push_json(&text).is_ok(), parsed.is_some(), "{text}");
+            expected.extend(parsed);
+        }
+
+        let lists = column.finish().unwrap();
+        let lists = lists.as_list::<i32>().iter().flatten();
+        let found: Vec<Vec<_>> =
+            lists.map(|it| it.as_primitive::<Float64Type>().iter().collect()).collect();
+        assert_eq!(format!("{found:?}"), format!("{expected:?}"));
     }
 }
