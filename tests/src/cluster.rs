@@ -69,6 +69,8 @@ impl<'a> Node<'a> {
         };
         command.args(["serve", "--json", "-d", text(&self.dir)]).args(&self.options);
         command.env("TIDEWIRE_CLUSTER_SECRET", SECRET);
+        // Aggregates over a million rows are then distributed, although each replica has them all.
+        command.env("TIDEWIRE_TEST_DISTRIBUTED_ROWS", "10000");
         if let Some(clock) = &self.clock {
             command.env("LD_PRELOAD", FAKETIME_LIBRARY).env("FAKETIME_TIMESTAMP_FILE", clock);
             command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");

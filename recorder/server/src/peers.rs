@@ -18,6 +18,8 @@ const PEER_CACHE_TTL: Duration = Duration::from_secs(5);
 /// A peer that is this many Raft log entries behind takes no part in queries.
 const MAX_LOG_LAG: u64 = 1000;
 
+const MIN_DISTRIBUTED_ROWS: u64 = 1 << 20;
+
 #[derive(Debug)]
 struct ClusterPeers {
     /// IMPORTANT: running queries must not keep the store open.
@@ -72,6 +74,12 @@ impl Peers for ClusterPeers {
     /// Connects to a peer.
     fn visit(&self, address: &str) -> io::Result<TcpStream> {
         self.cluster.connections.connect(address)
+    }
+
+    /// A test cannot write enough rows for a distributed query, so it lowers the limit.
+    fn worth(&self) -> u64 {
+        let of_test = std::env::var("TIDEWIRE_TEST_DISTRIBUTED_ROWS").ok();
+        of_test.and_then(|rows| rows.parse().ok()).unwrap_or(MIN_DISTRIBUTED_ROWS)
     }
 
     /// The time ranges (volumes) that only some recorders store, with the addresses of those.

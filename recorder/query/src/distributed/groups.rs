@@ -25,7 +25,7 @@ use tokio::task::spawn_blocking;
 
 use super::connections::{WorkerConnections, external, root_cause, worker_urls};
 use super::nodes::RecordersExec;
-use super::rule::{aggregated_scan, estimated_rows, on_recorders};
+use super::rule::{aggregated_scan, on_recorders};
 use super::session::{distributed_session, session_with_rule};
 use super::tasks::{TaskCodec, TasksExec, route_tasks, split_tasks};
 use crate::source::shards::ClusterSession;
@@ -130,7 +130,7 @@ impl PhysicalOptimizerRule for AggregateInGroups {
 fn distribute_aggregate(
     node: Arc<dyn ExecutionPlan>,
 ) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
-    let large_scan = aggregated_scan(&node).filter(|scan| estimated_rows(scan) >= MIN_ROWS);
+    let large_scan = aggregated_scan(&node).filter(|scan| scan.estimated_rows() >= MIN_ROWS);
     let Some(tasks) = large_scan.and_then(TasksExec::for_scan) else {
         return Ok(Transformed::no(node));
     };

@@ -21,7 +21,8 @@ pub trait Peers: Debug + Send + Sync {
     /// The peer is unreachable.
     fn visit(&self, place: &str) -> io::Result<TcpStream>;
 
-    /// The smallest row count for which a distributed scan is faster than a local one.
+    /// The smallest row count for which a distributed scan is faster than a local one, if some
+    /// rows are stored only elsewhere. Otherwise it takes a hundred times as many.
     fn worth(&self) -> u64 {
         1 << 20
     }

@@ -11,12 +11,10 @@ use datafusion::common::{internal_err, plan_err};
 use datafusion::error::Result;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use datafusion_distributed::{
     DistributedExt, DistributedLeafExec, RouteTasksEvent, RouteTasksEventResponse,
-    ScaleUpLeafNodeEvent, ScaleUpLeafNodeEventResponse, Worker, WorkerPlanRewriteEvent,
-    WorkerPlanRewriteEventResponse, WorkerQueryContext,
+    ScaleUpLeafNodeEvent, ScaleUpLeafNodeEventResponse, Worker, WorkerQueryContext,
 };
 use datafusion_proto::physical_plan::PhysicalExtensionCodec;
 use serde::{Deserialize, Serialize};
@@ -25,9 +23,9 @@ use tokio::task::block_in_place;
 
 use super::assign::{NEVER, Span, assign};
 use super::connections::{external, worker_urls};
-use super::worker::{PeerListener, serve};
+use super::worker::{PeerListener, apply_shortcuts, serve};
 use crate::rollup;
-use crate::sql::{ScanExec, Shortcuts, properties, register_functions};
+use crate::sql::{ScanExec, properties, register_functions};
 
 /// One recorder aggregates fewer rows than this faster than all of its group.
 const MIN_ROWS_TO_SPLIT: u64 = 1 << 19;
@@ -215,12 +213,4 @@ pub fn listen_for_tasks(
         }
     });
     serve(runtime, worker.with_runtime_env(memory))
-}
-
-/// Optimises the plan of a task on its worker, where the placeholder has become a real scan.
-fn apply_shortcuts(event: WorkerPlanRewriteEvent<'_>) -> Result<WorkerPlanRewriteEventResponse> {
-    let shortcuts = Shortcuts { disabled: Vec::new() };
-    shortcuts
-        .optimize(event.plan, event.session_config.options())
-        .map(WorkerPlanRewriteEventResponse::new)
 }

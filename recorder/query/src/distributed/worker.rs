@@ -11,10 +11,14 @@ use datafusion::common::{exec_err, plan_err};
 use datafusion::error::Result;
 use datafusion::execution::SessionState;
 use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::union::UnionExec;
-use datafusion_distributed::{DistributedExt, Worker, WorkerQueryContext};
+use datafusion_distributed::{
+    DistributedExt, Worker, WorkerPlanRewriteEvent, WorkerPlanRewriteEventResponse,
+    WorkerQueryContext,
+};
 use futures::{StreamExt, stream};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -28,7 +32,7 @@ use super::nodes::RemoteScan;
 use super::peers::{POSITION_HEADER, Peers};
 use crate::rollup;
 use crate::source::{Catalog, Diagnostics, ReadScope, ReaderPool, ScanRequest};
-use crate::sql::{ScanExec, Sessions, register_functions};
+use crate::sql::{ScanExec, Sessions, Shortcuts, register_functions};
 
 /// Accepts connections from peers for as long as the engine exists.
 #[derive(Clone, Debug)]
@@ -68,10 +72,21 @@ async fn start_session(
     let worker = opening.await.map_err(external)??;
 
     let codec = ScanCodec { worker: Some(Arc::new(worker)) };
-    let mut state = context.builder.with_distributed_user_codec(codec).build();
+    let builder = context.builder.with_distributed_user_codec(codec);
+    let mut state = builder.with_distributed_worker_plan_rewrite_handler(apply_shortcuts).build();
     register_functions(&mut state)?;
     rollup::register(&mut state)?;
     Ok(state)
+}
+
+/// Optimises the plan of a task on its worker, where the placeholder has become a real scan.
+pub(super) fn apply_shortcuts(
+    event: WorkerPlanRewriteEvent<'_>,
+) -> Result<WorkerPlanRewriteEventResponse> {
+    let shortcuts = Shortcuts { disabled: Vec::new() };
+    shortcuts
+        .optimize(event.plan, event.session_config.options())
+        .map(WorkerPlanRewriteEventResponse::new)
 }
 
 fn required_log_position(context: &WorkerQueryContext) -> Option<u64> {

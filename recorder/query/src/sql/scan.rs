@@ -95,6 +95,11 @@ impl ScanExec {
             && self.properties.output_ordering().is_none()
     }
 
+    /// About how many rows its filters on time and series allow.
+    pub fn estimated_rows(&self) -> u64 {
+        self.scan.estimate().iter().map(|(_, _, rows)| rows).sum()
+    }
+
     /// A copy that may leave out rows that are not among the first of a sort.
     pub fn with_top_k(&self, top_k: TopK) -> Self {
         Self { top_k: Some(top_k), ..self.clone() }
