@@ -23,16 +23,30 @@ def comparison(context: Context, left: Source, right: Source, operators: list[st
         return f"({expression(context, left, type, depth)} {operator} {expression(context, right, type, depth)})"
 
 
+def overlap(context: Context, left: Source, right: Source) -> str:
+    """Bounds a time or an integer of one source by the other, on both ends."""
+    dice = context.dice
+    with dice.part("overlap"):
+        type = Type.TIME if left.of_type(Type.TIME) and right.of_type(Type.TIME) and dice.one_in(2) else Type.INT
+        ends = [
+            f"({expression(context, left, type, dice.below(2))} {dice.pick(operators)} {expression(context, right, type, 0)})"
+            for operators in (["<", "<="], [">", ">="])
+        ]
+        return " AND ".join(ends)
+
+
 def join_condition(context: Context, left: Source, right: Source) -> str:
     with context.dice.part("on"):
         condition = comparison(context, left, right, ["=", "=", "=", "IS NOT DISTINCT FROM"])
-        kind = context.dice.below(8)
+        kind = context.dice.below(9)
         if kind < 4:
             return condition
         if kind < 6:
             return f"{condition} AND {expression(context, both('', left, right), Type.BOOL)}"
         if kind == 6:
             return f"{condition} AND {comparison(context, left, right, ['=', '<', '>=', '<>'])}"
+        if kind == 8:
+            return f"{condition} AND {overlap(context, left, right)}"
         return f"{condition} OR {comparison(context, left, right, ['='])}"
 
 
@@ -44,7 +58,8 @@ def join_on(context: Context, left: Source, right: Source) -> Source:
 def join_without_equality(context: Context, left: Source) -> Source:
     right = any_table(context, context.name("t"), [SMALLEST])
     kind = context.dice.pick(["CROSS JOIN", ",", *KINDS])
-    condition = "ON " + comparison(context, left, right, ["<", ">=", "<>"]) if kind in KINDS else ""
+    unequal = overlap(context, left, right) if context.dice.one_in(2) else comparison(context, left, right, ["<", ">=", "<>"])
+    condition = f"ON {unequal}" if kind in KINDS else ""
     return both(f"{left.sql} {kind} {right.sql} {condition}", left, right)
 
 

@@ -18,7 +18,7 @@ use datafusion::prelude::SessionConfig;
 use super::frames::{EvaluateFrames, FrameCalls};
 use super::limits::{self, BoundedFanOut, CancellableJoins, LargeValues};
 use super::lists::ListAccess;
-use super::shortcuts::{Shortcut, Shortcuts};
+use super::shortcuts::{Shortcut, Shortcuts, SmallerSideFirst};
 use super::workarounds::types;
 use super::{asof, functions, names, session_window, syntax, workarounds};
 use crate::source::TimeRange;
@@ -33,13 +33,17 @@ pub(crate) struct Sessions(Box<dyn BorrowMut<SessionState> + Send + Sync>);
 
 impl Sessions {
     pub fn new(runtime: Arc<RuntimeEnv>, disabled: &[Shortcut]) -> Result<Self> {
+        let mut physical_rules = workarounds::physical_rules();
+        if !disabled.contains(&Shortcut::Order) {
+            physical_rules.insert(0, Arc::new(SmallerSideFirst));
+        }
         let mut builder = SessionStateBuilder::new()
             .with_config(session_config())
             .with_runtime_env(runtime)
             .with_default_features()
             .with_analyzer_rules(workarounds::analyzer_rules())
             .with_optimizer_rules(workarounds::optimizer_rules())
-            .with_physical_optimizer_rules(workarounds::physical_rules())
+            .with_physical_optimizer_rules(physical_rules)
             .with_query_planner(Arc::new(workarounds::CorrectingPlanner))
             .with_optimizer_rule(Arc::new(LargeValues))
             .with_physical_optimizer_rule(Arc::new(Shortcuts { disabled: disabled.to_vec() }))

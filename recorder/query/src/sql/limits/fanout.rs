@@ -28,6 +28,7 @@ use futures::{TryStreamExt, stream};
 use super::Restart;
 use super::output_size::{WindowInput, unnest_bytes, widest_value};
 use crate::sql::asof::AsOfJoinExec;
+use crate::sql::shortcuts::RangeJoinExec;
 use crate::sql::walk::WalkDyn;
 
 /// An operator may make this much output of one batch without a reservation or smaller batches.
@@ -75,6 +76,7 @@ fn is_join(node: &dyn ExecutionPlan) -> bool {
         || node.is::<PiecewiseMergeJoinExec>()
         || node.is::<SymmetricHashJoinExec>()
         || node.is::<AsOfJoinExec>()
+        || node.is::<RangeJoinExec>()
 }
 
 /// How an operator repeats the values of its input.

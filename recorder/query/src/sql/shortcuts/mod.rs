@@ -11,7 +11,9 @@ mod aggregate;
 mod ends;
 mod order;
 pub(super) mod pipeline;
+mod range_join;
 mod ranks;
+mod series_sort;
 mod substring;
 
 use std::sync::Arc;
@@ -27,6 +29,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion_distributed::NetworkCoalesceExec;
 
 use super::walk::WalkDyn;
+pub(crate) use range_join::{RangeJoinExec, SmallerSideFirst};
 
 /// An optimisation of SQL that tests can turn off.
 #[doc(hidden)]
@@ -86,7 +89,17 @@ impl PhysicalOptimizerRule for Shortcuts {
         if self.is_enabled(Shortcut::Runs) {
             plan = replace_local(plan, TreeNodeRecursion::Continue, substring::in_filter)?;
         }
-        replace_local(plan, TreeNodeRecursion::Jump, |node| self.replace(node))
+        if self.is_enabled(Shortcut::Order) {
+            plan = replace_local(plan, TreeNodeRecursion::Continue, range_join::by_ranges)?;
+        }
+        plan = replace_local(plan, TreeNodeRecursion::Jump, |node| self.replace(node))?;
+        // This comes last, since it is for the sorts that no scan could replace.
+        if self.is_enabled(Shortcut::Order) {
+            let by_groups =
+                |node: &Arc<dyn ExecutionPlan>| series_sort::by_groups(node.downcast_ref()?);
+            plan = replace_local(plan, TreeNodeRecursion::Continue, by_groups)?;
+        }
+        Ok(plan)
     }
 
     fn name(&self) -> &str {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions};
 use datafusion::arrow::buffer::BooleanBuffer;
-use datafusion::arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
+use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use datafusion::common::Result;
 use datafusion::common::cast::as_boolean_array;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
@@ -88,13 +88,9 @@ impl<'p> Pipeline<'p> {
     }
 
     fn of_scan(scan: &'p ScanExec) -> Self {
-        let mut columns: Vec<Expr> = Vec::new();
-        for (index, field) in scan.schema().fields().iter().enumerate() {
-            columns.push(Arc::new(Column::new(field.name(), index)));
-        }
         Self {
             scan,
-            columns,
+            columns: all_columns(&scan.schema()),
             filter: None,
             hash_keys: None,
             steps: Vec::new(),
@@ -170,17 +166,7 @@ impl<'p> Pipeline<'p> {
     /// Translates an expression on the output into one on the scan. `None` if it must not be moved
     /// or copied.
     pub fn resolve(&self, expr: &Expr) -> Option<Expr> {
-        // The variables of a lambda are numbered after the columns of its input.
-        if expr.exists_dyn(|node| Ok(node.is_volatile_node() || node.is::<LambdaExpr>())).ok()? {
-            return None;
-        }
-        let inlined = expr.clone().transform_up_dyn(|node| {
-            Ok(match node.downcast_ref::<Column>() {
-                Some(column) => Transformed::yes(self.columns[column.index()].clone()),
-                None => Transformed::no(node),
-            })
-        });
-        inlined.data().ok()
+        inline(expr, &self.columns)
     }
 
     /// The columns of the table that a resolved expression refers to.
@@ -217,7 +203,35 @@ impl<'p> Pipeline<'p> {
     }
 }
 
-fn is_small(expr: &Expr) -> bool {
+/// Whether an expression may be evaluated in another place of the plan, and more than once.
+pub(super) fn is_movable(expr: &Expr) -> bool {
+    // The variables of a lambda are numbered after the columns of its input.
+    let is_bound = expr.exists_dyn(|node| Ok(node.is_volatile_node() || node.is::<LambdaExpr>()));
+    is_bound.is_ok_and(|is_bound| !is_bound)
+}
+
+/// Replaces each column of an expression by the one of `columns` at its index. `None` if the
+/// expression must not be moved or copied.
+pub(super) fn inline(expr: &Expr, columns: &[Expr]) -> Option<Expr> {
+    if !is_movable(expr) {
+        return None;
+    }
+    let inlined = expr.clone().transform_up_dyn(|node| {
+        Ok(match node.downcast_ref::<Column>() {
+            Some(column) => Transformed::yes(columns[column.index()].clone()),
+            None => Transformed::no(node),
+        })
+    });
+    inlined.data().ok()
+}
+
+/// An expression for each column of a schema.
+pub(super) fn all_columns(schema: &Schema) -> Vec<Expr> {
+    let fields = schema.fields().iter().enumerate();
+    fields.map(|(index, field)| Arc::new(Column::new(field.name(), index)) as Expr).collect()
+}
+
+pub(super) fn is_small(expr: &Expr) -> bool {
     let mut nodes = 0;
     let _ = expr.apply_dyn(|_| {
         nodes += 1;
