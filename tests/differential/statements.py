@@ -42,6 +42,11 @@ RARE_CLAUSES = [
         "SELECT id, v.name FROM @ LEFT JOIN (VALUES (1, 'one'), (2, 'two'), (NULL, 'none')) v (n, name) USING (n)",
     ),
     (
+        [Type.TEXT, Type.TEXT, Type.INT, Type.INT],
+        "SELECT v.kind, venue, count(*), max(n) FROM @ JOIN (VALUES ('AA', 'a'), ('AA', 'b'), ('BB', 'b')) v (name, kind)"
+        " ON sym = v.name WHERE {bool} GROUP BY 1, 2",
+    ),
+    (
         [Type.INT, Type.INT, Type.FLOAT],
         "SELECT * FROM (SELECT n, id FROM @) a NATURAL FULL JOIN (SELECT n + 1 AS n, x FROM orders) b",
     ),

@@ -66,6 +66,11 @@ impl Shortcuts {
         {
             return aggregate::by_runs(aggregate, self);
         }
+        if self.is_enabled(Shortcut::Runs)
+            && let Some(exchange) = aggregate::before_join_below(node, self)
+        {
+            return Some(exchange);
+        }
         if node.is::<FilterExec>() && self.is_enabled(Shortcut::Ends) {
             return ranks::from_ends(node);
         }

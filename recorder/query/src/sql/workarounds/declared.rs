@@ -28,6 +28,11 @@ pub(super) fn forget_facts(input: Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPl
     declare(input, unknown)
 }
 
+/// The operator whose rows a plan has, without any declaration of facts.
+pub(crate) fn undeclared(plan: &Arc<dyn ExecutionPlan>) -> &Arc<dyn ExecutionPlan> {
+    plan.downcast_ref::<DeclaredExec>().map_or(plan, |declared| undeclared(&declared.input))
+}
+
 #[derive(Debug)]
 struct DeclaredExec {
     input: Arc<dyn ExecutionPlan>,

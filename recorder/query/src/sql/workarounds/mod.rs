@@ -86,6 +86,7 @@ mod window_partitions;
 mod written_dates;
 
 pub(crate) use analyzer::analyzer_rules;
+pub(crate) use declared::undeclared;
 pub(crate) use distinct_keys::{mark_distinct_keys, resolve_distinct_keys};
 pub(crate) use grouping_sets::compute_set_keys_first;
 pub(crate) use inspect::columns_of;

@@ -7,20 +7,42 @@ use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::lit;
 use datafusion::physical_expr::ScalarFunctionExpr;
-use datafusion::physical_expr::expressions::{CastExpr, Literal};
+use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
 use tidewire_influxql::calendar::{Buckets, Length};
 
-use crate::source::time_type;
+use crate::source::{ColumnRole, time_type};
 use crate::sql::series::{self, GAPFILL, WALL_CLOCK};
 use crate::sql::shortcuts::pipeline::{Expr, Pipeline};
 use crate::sql::{SECOND, length, unit};
 
 const DAY: i64 = 86_400 * SECOND;
 
-/// Buckets within each of which a key has one value. It may have the same value in several of them.
-/// `None` if the key is no known function of the table's time.
-pub(super) fn of_key(key: &Expr, input: &Pipeline<'_>) -> Option<Buckets> {
-    let call = key.downcast_ref::<ScalarFunctionExpr>()?;
+/// Since 2012, each named zone is whole quarters of an hour from UTC, and changes its offset at the
+/// end of such a quarter.
+const QUARTER_HOUR: i64 = 900 * SECOND;
+const YEAR_2012: i64 = 1_325_376_000 * SECOND;
+
+/// The parts of a time that last at least an hour.
+const LONG_PARTS: [&str; 10] =
+    ["hour", "day", "dow", "isodow", "doy", "week", "month", "quarter", "year", "isoyear"];
+
+/// The buckets of the functions of time in a key. `None` if it also depends on anything else that
+/// changes within a run.
+pub(super) fn of_key(key: &Expr, input: &Pipeline<'_>) -> Option<Vec<Buckets>> {
+    if let Some(buckets) = of_call(key, input) {
+        return Some(vec![buckets]);
+    }
+    if key.is::<Column>() {
+        return input.depends_only_on(key, &[ColumnRole::Tag, ColumnRole::Key]).then(Vec::new);
+    }
+    let of_operands = key.children().into_iter().map(|operand| of_key(operand, input));
+    Some(of_operands.collect::<Option<Vec<_>>>()?.concat())
+}
+
+/// Buckets within each of which a call has one value. It may have the same value in several of
+/// them. `None` if it is no known function of the table's time.
+pub(super) fn of_call(call: &Expr, input: &Pipeline<'_>) -> Option<Buckets> {
+    let call = call.downcast_ref::<ScalarFunctionExpr>()?;
     let [size, time, rest @ ..] = call.args() else { return None };
     let constant = |arg: &Expr| Some(arg.downcast_ref::<Literal>()?.value().clone());
     let origin = if let [origin] = rest { Some(constant(origin)?) } else { None };
@@ -40,6 +62,10 @@ pub(super) fn of_key(key: &Expr, input: &Pipeline<'_>) -> Option<Buckets> {
         (name @ (GAPFILL | WALL_CLOCK), origin) => {
             series::buckets(name, &size, &ty, origin.as_ref()).ok()
         }
+        ("date_part", None) => {
+            let is_long = LONG_PARTS.contains(&&*size.try_as_str()??.to_lowercase());
+            if is_long && keeps_quarter_hours(&ty, input) { fixed(QUARTER_HOUR) } else { None }
+        }
         // The others are DataFusion's functions, of which only the simple cases are known to agree.
         _ if cast.is_some() => None,
         ("date_bin", origin) if length(&size).is_some() => {
@@ -52,6 +78,17 @@ pub(super) fn of_key(key: &Expr, input: &Pipeline<'_>) -> Option<Buckets> {
             _ => fixed(unit(&lit(size))?),
         },
         _ => None,
+    }
+}
+
+/// Whether the hours of a type's zone begin at quarters of an hour in UTC, for all rows of a scan.
+fn keeps_quarter_hours(ty: &DataType, input: &Pipeline<'_>) -> bool {
+    match ty {
+        _ if *ty == time_type() => true,
+        DataType::Timestamp(_, Some(offset)) if offset.starts_with(['+', '-']) => {
+            [":00", ":15", ":30", ":45"].iter().any(|minutes| offset.ends_with(minutes))
+        }
+        _ => input.scan.scan.estimate().iter().all(|(first, ..)| *first >= YEAR_2012),
     }
 }
 

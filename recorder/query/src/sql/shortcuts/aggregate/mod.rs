@@ -7,8 +7,12 @@
 //! DataFusion aggregates in two steps: a *partial* aggregate reduces each partition to one state
 //! per group, and a *final* one merges these states. [`RunAggregateExec`] replaces the first step
 //! and all below it. `plan` decides what it needs, and `sink` computes that for one partition.
+//!
+//! The final step takes any number of states for a group. So `subtotals` can copy each state into
+//! several groups, and `before_join` can join states in place of rows.
 
 mod accumulator;
+mod before_join;
 mod buckets;
 mod ends;
 mod function;
@@ -17,6 +21,7 @@ mod plan;
 mod run_states;
 mod sink;
 mod statistics;
+mod subtotals;
 mod texts;
 mod unnest;
 
@@ -25,14 +30,17 @@ use std::sync::Arc;
 
 use datafusion::common::Result;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy};
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 
+pub(super) use before_join::before_join_below;
+pub(super) use groups::KeyInterner;
 use plan::Aggregation;
 use sink::AggregateSink;
 
 use super::Shortcuts;
+use super::pipeline::Expr;
 use crate::source::{BatchScan, Partition};
 
 /// Few series with at least this many rows are split by time, so that all threads have work.
@@ -45,7 +53,7 @@ pub(super) fn by_runs(
     original: &AggregateExec,
     shortcuts: &Shortcuts,
 ) -> Option<Arc<dyn ExecutionPlan>> {
-    if original.group_expr().has_grouping_set() || original.limit_options().is_some() {
+    if original.limit_options().is_some() {
         return None;
     }
     let in_mode = |mode, groups, input| {
@@ -55,7 +63,7 @@ pub(super) fn by_runs(
             .ok()
     };
     match original.mode() {
-        AggregateMode::Partial => Some(Arc::new(RunAggregateExec::new(original, shortcuts)?)),
+        AggregateMode::Partial => partial_by_runs(original, shortcuts),
         // This does both steps at once, so it is taken apart first.
         AggregateMode::Single => {
             let partial = in_mode(
@@ -63,12 +71,35 @@ pub(super) fn by_runs(
                 original.group_expr().clone(),
                 original.input().clone(),
             )?;
-            let partial = Arc::new(RunAggregateExec::new(&partial, shortcuts)?);
+            let partial = partial_by_runs(&partial, shortcuts)?;
             let new = in_mode(AggregateMode::Final, original.group_expr().as_final(), partial)?;
             (new.schema() == original.schema()).then(|| Arc::new(new) as _)
         }
         _ => None,
     }
+}
+
+fn partial_by_runs(
+    partial: &AggregateExec,
+    shortcuts: &Shortcuts,
+) -> Option<Arc<dyn ExecutionPlan>> {
+    if partial.group_expr().has_grouping_set() {
+        return subtotals::from_finest_groups(partial, shortcuts);
+    }
+    Some(Arc::new(RunAggregateExec::new(partial, shortcuts)?))
+}
+
+/// A partial aggregate with the functions of another one, by other keys.
+fn regrouped(
+    original: &AggregateExec,
+    keys: Vec<(Expr, String)>,
+    input: Arc<dyn ExecutionPlan>,
+) -> Option<AggregateExec> {
+    let groups = PhysicalGroupBy::new_single(keys);
+    let functions = original.aggr_expr().to_vec();
+    let filters = original.filter_expr().to_vec();
+    let schema = input.schema();
+    AggregateExec::try_new(AggregateMode::Partial, groups, functions, filters, input, schema).ok()
 }
 
 struct RunAggregateExec {

@@ -91,11 +91,9 @@ impl GroupKeys {
         for (key, _) in original.group_expr().expr() {
             let key = input.resolve(key)?;
             let buckets = buckets::of_key(&key, input);
-            let is_run_key = buckets.is_some()
-                || input.depends_only_on(&key, &[ColumnRole::Tag, ColumnRole::Key]);
-            keys.is_row_key.push(!is_run_key);
-            keys.buckets.extend(buckets);
-            if is_run_key {
+            keys.is_row_key.push(buckets.is_none());
+            if let Some(buckets) = buckets {
+                keys.buckets.extend(buckets);
                 keys.of_runs.push(key);
             } else if input.is_time(&key) {
                 // Such groups have few rows, and DataFusion then skips the partial aggregate.
