@@ -11,7 +11,7 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 use tidewire_idl::{Encoding, encode};
-use tidewire_query::{Encoder, Engine, Shortcut, Table};
+use tidewire_query::{Encoder, Engine, EngineOptions, Shortcut, Table};
 use tidewire_store::{Kind, Store, StoreOptions, TableName, TopicMeta, Value};
 
 use crate::common::{MS, NOON, Random, parse_type, publish, run_sql, sample};
@@ -452,6 +452,137 @@ fn assert_same_with_shortcut(dir: &Path, sql: &str, mark: &str) {
     let has_mark = |engine| result_lines(engine, &format!("EXPLAIN {sql}")).concat().contains(mark);
     assert!(has_mark(&with_all) && !has_mark(&with_none), "{sql}");
     assert_eq!(result_lines(&with_all, sql), result_lines(&with_none, sql), "{sql}");
+}
+
+/// Conditions on the times of `a` and `b`, each of which bounds one by the other on both ends.
+const TIME_RANGES: [&str; 5] = [
+    "b.time BETWEEN a.time - INTERVAL '30 seconds' AND a.time",
+    "a.time > b.time AND a.time < b.time + INTERVAL '11 seconds'",
+    "a.time <= b.until AND a.until >= b.time",
+    "b.time >= a.time AND b.time < a.until AND a.n + b.n > 0",
+    "b.n BETWEEN a.n AND a.n + 3",
+];
+
+#[test]
+fn joins_on_ranges_return_the_rows_of_ordinary_joins() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut random = Random::from_env();
+    let _store = recording(dir.path(), &mut random);
+    // `until` is NULL, before `time`, or up to eight minutes after it.
+    let side = |table: &str, condition: &str| {
+        format!(
+            "(SELECT time, point, site, n, CASE WHEN n % 7 <> 0 \
+             THEN to_timestamp_nanos(CAST(time AS BIGINT) + (n + 900) * 250000000) END AS until \
+             FROM {table} WHERE {condition})"
+        )
+    };
+    let keys = ["", "a.point = b.point AND", "a.site = b.site AND a.n % 2 = b.n % 2 AND"];
+
+    for (range, keys) in TIME_RANGES.iter().flat_map(|range| keys.map(|keys| (range, keys))) {
+        let mut sides = [side("sparse", "n > 900"), side("dense", "n < -800")];
+        sides.rotate_left(random.below(2) as usize);
+        let [a, b] = sides;
+        let on = format!("{keys} {range}");
+
+        for kind in ["INNER", "LEFT", "RIGHT", "FULL"] {
+            let sql =
+                format!("SELECT a.time, a.site, b.time, b.n FROM {a} a {kind} JOIN {b} b ON {on}");
+            assert_same_with_shortcut(dir.path(), &sql, "RangeJoin");
+        }
+        for kind in ["LEFT SEMI", "LEFT ANTI"] {
+            let sql = format!("SELECT a.time, a.n FROM {a} a {kind} JOIN {b} b ON {on}");
+            assert_same_with_shortcut(dir.path(), &sql, "RangeJoin");
+        }
+    }
+
+    for condition in ["n > 5000", "n > 990"] {
+        let join =
+            format!("{} a FULL JOIN dense b ON {}", side("sparse", condition), TIME_RANGES[0]);
+        let sql = format!("SELECT count(*), count(a.n), count(b.n) FROM {join}");
+        assert_same_with_shortcut(dir.path(), &sql, "RangeJoin");
+    }
+}
+
+#[test]
+fn a_sort_by_keys_and_time_does_not_depend_on_shortcuts_or_on_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let _store = recording(dir.path(), &mut Random::from_env());
+
+    for sql in [
+        "SELECT time, lag(n) OVER (PARTITION BY unit, site ORDER BY time) FROM topic",
+        "SELECT time, row_number() OVER (PARTITION BY unit ORDER BY time) FROM late",
+        "SELECT time, lag(n) OVER (PARTITION BY up, n ORDER BY time) FROM dense WHERE x > 1e7",
+        "SELECT time, rank() OVER (ORDER BY site DESC NULLS LAST, n % 3, time) FROM sparse",
+        "SELECT time, rank() OVER (PARTITION BY site ORDER BY CASE WHEN up THEN time END) FROM sparse",
+    ] {
+        assert_same_with_shortcut(dir.path(), sql, "SeriesSortExec");
+    }
+
+    // The rows take 20 MB, which is more than the sorts' share of the memory.
+    let copies = "SELECT time, n, copy FROM dense, unnest(range(6)) AS copies (copy)";
+    let steps =
+        format!("SELECT n * lag(n) OVER (PARTITION BY copy ORDER BY time) AS p FROM ({copies})");
+    let sql = format!("SELECT count(p), sum(p) FROM ({steps})");
+    let small =
+        Engine::open_with(dir.path(), EngineOptions::default().with_memory(48 << 20)).unwrap();
+    let with_none = Engine::open(dir.path()).unwrap().without(&SHORTCUTS);
+    assert_eq!(result_lines(&small, &sql), result_lines(&with_none, &sql));
+}
+
+#[test]
+fn subtotals_and_local_hours_do_not_depend_on_shortcuts() {
+    let dir = tempfile::tempdir().unwrap();
+    let _store = recording(dir.path(), &mut Random::from_env());
+    let hour = |zone| format!("date_part('hour', time AT TIME ZONE '{zone}')");
+
+    for table in ["dense", "topic", "dense WHERE x > 1e7"] {
+        for sets in [
+            "ROLLUP (site, point)".to_owned(),
+            "GROUPING SETS ((site), (site), (up, point), (), ())".to_owned(),
+            format!("CUBE (site, point, {})", hour("Asia/Kathmandu")),
+        ] {
+            let calls = "count(*), sum(n), last(x), count(DISTINCT n), grouping(site)";
+            let sql = format!("SELECT site, point, {calls} FROM {table} GROUP BY {sets}");
+            assert_same_with_shortcut(dir.path(), &sql, "Subtotals");
+        }
+    }
+
+    for key in [hour("Asia/Kathmandu"), hour("-03:30") + " / 8", "date_part('dow', time)".into()] {
+        let sql = format!("SELECT {key}, sum(n), min(time) FROM dense GROUP BY 1");
+        assert_same_with_shortcut(dir.path(), &sql, "blocks=statistics");
+    }
+    let sql = format!("SELECT {}, sum(n), min(time) FROM dense GROUP BY 1", hour("+00:07"));
+    assert_same_with_shortcut(dir.path(), &sql, "RunAggregate");
+}
+
+#[test]
+fn aggregates_over_a_join_by_tags_do_not_depend_on_shortcuts() {
+    let dir = tempfile::tempdir().unwrap();
+    let _store = recording(dir.path(), &mut Random::from_env());
+    // One point has two partners, one has none, and one partner has no rows.
+    let models = "(VALUES ('p0', 'old', 1), ('p0', 'new', 2), ('p1', 'new', 3), ('p9', 'rare', 4), \
+                  (NULL, 'odd', 5)) m (point, model, power)";
+    let calls = "count(*), sum(n), avg(x), max(x * 2), last(x), count(x) FILTER (WHERE up)";
+
+    for table in ["dense", "topic"] {
+        for join in [
+            format!("{table} t JOIN {models} ON t.point = m.point"),
+            format!("{models} JOIN {table} t ON t.point = m.point WHERE x > 3"),
+            format!("{table} t LEFT JOIN {models} ON t.point = m.point"),
+        ] {
+            for keys in ["model", "site, power % 2", "date_bin('1 hour', time), model, up"] {
+                let sql = format!("SELECT {keys}, {calls} FROM {join} GROUP BY {keys}");
+                assert_same_with_shortcut(dir.path(), &sql, "RunAggregate");
+            }
+        }
+    }
+
+    // Only the rows of `p2`, which has no partner, cannot be cast.
+    let cast = "CAST(replace(replace(t.point, 'p2', 'x'), 'p', '') AS INT)";
+    let join = format!("dense t JOIN {models} ON t.point = m.point");
+    let sql = format!("SELECT model, max({cast}) FROM {join} GROUP BY model");
+    let engine = Engine::open(dir.path()).unwrap();
+    assert_eq!(result_lines(&engine, &sql), [r#"["new",1]"#, r#"["old",0]"#]);
 }
 
 #[test]

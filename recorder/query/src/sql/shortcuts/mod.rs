@@ -44,7 +44,8 @@ pub enum Shortcut {
     Ends,
     /// `ORDER BY … LIMIT` skips the blocks that cannot be among the first rows.
     TopK,
-    /// A scan in the order of series and time replaces a sort.
+    /// A scan in the order of series and time replaces a sort, other sorts by keys and time go by
+    /// groups, and a join on a range of time searches sorted rows.
     Order,
 }
 

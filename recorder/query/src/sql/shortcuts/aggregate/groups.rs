@@ -26,35 +26,35 @@ struct KeyValues {
 }
 
 /// Numbers the distinct values of some keys.
-enum KeyInterner {
+pub(in crate::sql::shortcuts) enum KeyInterner {
     /// There is one key, and it is a string.
     Text(Box<TextNumbers>),
     Any(Box<dyn GroupValues>),
 }
 
 impl KeyInterner {
-    fn new(keys: Schema) -> Result<Self> {
+    pub fn new(keys: Schema) -> Result<Self> {
         Ok(match &keys.fields()[..] {
             [key] if *key.data_type() == DataType::Utf8 => Self::Text(Box::default()),
             _ => Self::Any(new_group_values(Arc::new(keys), &GroupOrdering::None)?),
         })
     }
 
-    fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         match self {
             Self::Text(texts) => texts.len(),
             Self::Any(values) => values.len(),
         }
     }
 
-    fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         match self {
             Self::Text(texts) => texts.bytes(),
             Self::Any(values) => values.size(),
         }
     }
 
-    fn intern(&mut self, keys: &[ArrayRef], numbers: &mut Vec<usize>) -> Result<()> {
+    pub fn intern(&mut self, keys: &[ArrayRef], numbers: &mut Vec<usize>) -> Result<()> {
         match self {
             Self::Text(texts) => texts.number_rows(keys[0].as_string(), numbers),
             Self::Any(values) => values.intern(keys, numbers)?,
@@ -62,7 +62,7 @@ impl KeyInterner {
         Ok(())
     }
 
-    fn into_columns(self) -> Result<Vec<ArrayRef>> {
+    pub fn into_columns(self) -> Result<Vec<ArrayRef>> {
         match self {
             Self::Text(texts) => Ok(vec![texts.into_column()?]),
             Self::Any(mut values) => values.emit(EmitTo::All),

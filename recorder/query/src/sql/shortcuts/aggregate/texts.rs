@@ -56,7 +56,7 @@ fn padded_words(bytes: &[u8]) -> [u128; 2] {
 }
 
 #[derive(Default)]
-pub(super) struct TextNumbers {
+pub(in crate::sql::shortcuts) struct TextNumbers {
     hasher: DefaultHashBuilder,
     numbers: HashTable<u32>,
     /// `heads` and `texts` are both indexed by the number of a string.
