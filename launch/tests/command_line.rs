@@ -438,7 +438,7 @@ fn the_sql_benchmark_runs_all_statements_and_agrees_with_duckdb() {
 
     let figures = String::from_utf8(output.stdout).unwrap();
     // Load, size, the statements, their mean, and those in a new process.
-    assert_eq!(figures.lines().count(), 2 + 31 + 1 + 3, "{figures}");
+    assert_eq!(figures.lines().count(), 2 + 38 + 1 + 3, "{figures}");
 }
 
 #[test]

@@ -25,15 +25,23 @@ from statements import DIALECTS, QUERIES, spell
 # The peers get their best case: each table is sorted by series and time, and its tags are dictionaries.
 SERIES = {
     "plant": "machine",
+    "machines": "machine",
+    "faults": "machine",
     "quotes": "symbol",
     "trades": "symbol",
     "book": "symbol",
+    "levels": "symbol",
     "fleet": "id",
     "requests": "service",
     "meters": "meter",
     "imu": None,
 }
-TAGS = {"plant": ("machine", "line"), "quotes": ("symbol",), "trades": ("symbol",), "book": ("symbol",), "requests": ("service",)}
+TAGS = {
+    "plant": ("machine", "line"),
+    **dict.fromkeys(("machines", "faults"), ("machine",)),
+    **dict.fromkeys(("quotes", "trades", "book", "levels"), ("symbol",)),
+    "requests": ("service",),
+}
 TOPICS = ("imu", "book", "fleet")
 IN_NEW_PROCESS = ("plant: by line while running", "robot: greatest acceleration by second", "meters: one of many series")
 Ask = Callable[[str], pa.Table]
@@ -195,6 +203,8 @@ def generate_data(work: Path, rows: int) -> None:
     loads.fleet(work, rows // 5, rng)
     loads.requests(work, rows // 4, rng)
     loads.meters(work, rows // 5, rng)
+    loads.plant_records(work, rows, rng)
+    shutil.copy(work / "book.parquet", work / "levels.parquet")
 
 
 def load_engines(program: str, work: Path, port: int) -> dict[str, Ask]:

@@ -34,6 +34,13 @@ QUERIES = {
     "requests: messages with a word": "SELECT count(*) FROM requests WHERE message LIKE '%timeout%'",
     "requests: ten most frequent paths": "SELECT path, count(*) AS n FROM requests GROUP BY path ORDER BY n DESC LIMIT 10",
     "meters: one of many series": "SELECT count(*), max(kwh) FROM meters WHERE meter = 'e1234'",
+    "plant: five seconds before each fault": "SELECT f.code, avg(p.bar), count(*) FROM faults f JOIN plant p ON p.machine = f.machine AND p.time BETWEEN f.time - INTERVAL '5 seconds' AND f.time GROUP BY f.code",
+    "market: trades around each fault": "SELECT f.code, avg(t.price) FROM trades t JOIN faults f ON t.time >= f.time - INTERVAL '2 seconds' AND t.time < f.time + INTERVAL '2 seconds' GROUP BY f.code",
+    "plant: by model, from a table of machines": "SELECT m.model, avg(p.amperes), max(p.celsius) FROM plant p JOIN machines m ON p.machine = m.machine GROUP BY m.model",
+    "plant: by local hour and line, with subtotals": "SELECT {local_hour} AS h, line, avg(amperes) FROM plant GROUP BY ROLLUP (h, line)",
+    "market: depth from the lists of a table": "SELECT symbol, max(level) FROM (SELECT symbol, {unnest(bids)} AS level FROM levels) GROUP BY symbol",
+    "fleet: largest step of each instance": "SELECT max(d) FROM (SELECT speed - {lag(speed)} OVER (PARTITION BY id ORDER BY time) AS d FROM fleet)",
+    "meters: ten largest of many series": "SELECT max(kwh) AS most FROM meters GROUP BY meter ORDER BY most DESC LIMIT 10",
 }
 ASOF = "ASOF JOIN quotes ON trades.symbol = quotes.symbol AND trades.time >= quotes.time"
 PLAIN = {"imu": "imu", "ax": "ax", "ay": "ay", "az": "az", "gz": "gz", "asof": ASOF}
@@ -46,6 +53,7 @@ DIALECTS = {
         "stddev": "stddev",
         "range": RANGE,
         "unnest": "unnest(%)",
+        "local_hour": "date_part('hour', time AT TIME ZONE 'Europe/Berlin')",
         "first": "first_value(% ORDER BY time)",
         "last": "last_value(% ORDER BY time)",
         "imu": '"rt/imu"',
@@ -60,6 +68,7 @@ DIALECTS = {
         "stddev": "stddev",
         "range": RANGE,
         "unnest": "unnest(%)",
+        "local_hour": "date_part('hour', timezone('Europe/Berlin', timezone('UTC', time)))",
         "first": "arg_min(%, time)",
         "last": "arg_max(%, time)",
         **PLAIN,
@@ -72,6 +81,7 @@ DIALECTS = {
         # Its frames take no interval, and no offset beyond 32 bits.
         "range": "ORDER BY toUnixTimestamp64Milli(time) RANGE %000 PRECEDING",
         "unnest": "arrayJoin(%)",
+        "local_hour": "toHour(time, 'Europe/Berlin')",
         "first": "argMin(%, time)",
         "last": "argMax(%, time)",
         **PLAIN,
