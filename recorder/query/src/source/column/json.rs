@@ -41,7 +41,7 @@ impl ColumnBuffer {
         parsed
     }
 
-    /// A shortcut for the usual list, such as `[1.5,-2.25]`. If it returns `false`, it has appended
+    /// A shortcut for the usual list, as it is stored: `[1.5, -2.25]`. If it returns `false`, it has appended
     /// nothing.
     fn push_short_floats(&mut self, text: &[u8]) -> bool {
         let ColumnData::List { ends, items, .. } = &mut self.data else { return false };
@@ -57,7 +57,7 @@ impl ColumnBuffer {
                 self.valid.append_non_null();
                 return true;
             }
-            rest = after.strip_prefix(b",").unwrap_or_default();
+            rest = after.strip_prefix(b", ").unwrap_or_default();
         }
         floats.truncate(before);
         false
@@ -228,8 +228,8 @@ mod tests {
             "0.1 -0.0 12.50 7 -3.25e2 0.30000000000000004 99999999999999.9 01.5 1. .5 - null";
         let numbers = || numbers.split(' ');
         let pairs =
-            numbers().flat_map(|one| numbers().map(move |other| format!("[{one},{other}]")));
-        let odd = ["[]", "[1.5", "[1.5,]", "[1.5]]", "[1.5 2.5]", "[1.5, 2.5]"].map(String::from);
+            numbers().flat_map(|one| numbers().map(move |other| format!("[{one}, {other}]")));
+        let odd = ["[]", "[1.5", "[1.5, ]", "[1.5]]", "[1.5 2.5]", "[1.5,2.5]"].map(String::from);
 
         let mut column = ColumnBuffer::new(&DataType::new_list(DataType::Float64, true));
         let mut expected: Vec<Vec<Option<f64>>> = Vec::new();
