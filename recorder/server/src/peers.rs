@@ -20,6 +20,10 @@ const MAX_LOG_LAG: u64 = 1000;
 
 const MIN_DISTRIBUTED_ROWS: u64 = 1 << 20;
 
+/// If each recorder has all rows, a scan has to be this many times larger to be distributed. One
+/// recorder aggregates ten million of its own rows in the time that it takes to involve the others.
+const LOCAL_SPEED_FACTOR: u64 = 100;
+
 #[derive(Debug)]
 struct ClusterPeers {
     /// IMPORTANT: running queries must not keep the store open.
@@ -80,6 +84,18 @@ impl Peers for ClusterPeers {
     fn worth(&self) -> u64 {
         let of_test = std::env::var("TIDEWIRE_TEST_DISTRIBUTED_ROWS").ok();
         of_test.and_then(|rows| rows.parse().ok()).unwrap_or(MIN_DISTRIBUTED_ROWS)
+    }
+
+    fn pays_for(&self, rows: u64) -> bool {
+        let min_rows = self.worth();
+        if rows < min_rows {
+            return false;
+        }
+        let addresses = self.places();
+        let is_everywhere =
+            |location: &DataLocation| addresses.iter().all(|it| location.places.contains(it));
+        let is_large = rows >= min_rows.saturating_mul(LOCAL_SPEED_FACTOR);
+        is_large || !self.homes().iter().all(is_everywhere)
     }
 
     /// The time ranges (volumes) that only some recorders store, with the addresses of those.

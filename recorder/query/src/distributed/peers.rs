@@ -21,10 +21,15 @@ pub trait Peers: Debug + Send + Sync {
     /// The peer is unreachable.
     fn visit(&self, place: &str) -> io::Result<TcpStream>;
 
-    /// The smallest row count for which a distributed scan is faster than a local one, if some
-    /// rows are stored only elsewhere. Otherwise it takes a hundred times as many.
+    /// The smallest row count for which a distributed scan is faster than a local one.
     fn worth(&self) -> u64 {
         1 << 20
+    }
+
+    /// Whether the peers would make a scan of so many rows faster.
+    #[doc(hidden)]
+    fn pays_for(&self, rows: u64) -> bool {
+        rows >= self.worth()
     }
 
     /// The time ranges that only some recorders store.

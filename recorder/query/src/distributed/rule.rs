@@ -30,10 +30,6 @@ use super::peers::Peers;
 use crate::sql::ScanExec;
 use crate::sql::walk::WalkDyn;
 
-/// If each recorder has all rows, a scan has to be this many times larger than [`Peers::worth`]. One
-/// recorder aggregates ten million of its own rows in the time that it takes to involve the others.
-const LOCAL_SPEED_FACTOR: u64 = 100;
-
 /// Distributes partial aggregates over large scans.
 #[derive(Debug)]
 pub struct DistributeAggregates {
@@ -51,19 +47,6 @@ impl DistributeAggregates {
         self.addresses.get_or_init(|| self.peers.places()).clone()
     }
 
-    /// Whether the peers would make a scan of so many rows faster.
-    fn pays_for(&self, rows: u64) -> bool {
-        let min_rows = self.peers.worth();
-        if rows < min_rows {
-            return false;
-        }
-        let addresses = self.addresses();
-        let is_everywhere =
-            |location: &DataLocation| addresses.iter().all(|it| location.places.contains(it));
-        let is_large = rows >= min_rows.saturating_mul(LOCAL_SPEED_FACTOR);
-        addresses.len() > 1 && (is_large || !self.peers.homes().iter().all(is_everywhere))
-    }
-
     fn distribute(
         &self,
         node: Arc<dyn ExecutionPlan>,
@@ -75,11 +58,15 @@ impl DistributeAggregates {
         let Some(rows) = aggregated_scan(&node).map(ScanExec::estimated_rows) else {
             return Ok(Transformed::no(node));
         };
-        if !self.pays_for(rows) {
+        if !self.peers.pays_for(rows) {
+            return Ok(Transformed::no(node));
+        }
+        let addresses = self.addresses();
+        if addresses.len() < 2 {
             return Ok(Transformed::no(node));
         }
 
-        let distributed = on_recorders(&node, node.clone(), self.addresses())?;
+        let distributed = on_recorders(&node, node.clone(), addresses)?;
         Ok(Transformed::new(distributed, true, TreeNodeRecursion::Jump))
     }
 }
