@@ -204,6 +204,18 @@ fn each_sees_topics_types_and_policies_of_the_other_and_cyclone_its_name() {
     until("the participant to go", || cyclone.discovered().participants.is_empty());
 }
 
+/// RustDDS alone loses its last message now and then, and its lease is longer than this test waits.
+#[test]
+fn the_end_of_each_participant_on_rustdds_is_heard() {
+    let Pair { cyclone, mut rust } = participant_pair(32);
+    for _ in 0..100 {
+        until("discovery", || cyclone.discovered().participants.contains_key(&rust.prefix()));
+        drop(rust);
+        until("the participant to go", || cyclone.discovered().participants.is_empty());
+        rust = tidewire_dds::DdsParticipant::start(DdsOptions::new(domain(32), "rust")).unwrap();
+    }
+}
+
 #[test]
 fn incompatible_policies_are_reported_with_both_sides() {
     let Pair { cyclone, rust } = participant_pair(24);

@@ -11,7 +11,7 @@ use crate::procfs::numbered_entries;
 pub(crate) const THREAD_NAME_PREFIX: &str = "RustDDS";
 
 /// The RustDDS threads of one participant.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RustDdsThreads {
     /// The kernel's ids of the threads. None are known without `/proc`.
     ids: BTreeSet<u32>,
@@ -33,6 +33,10 @@ impl RustDdsThreads {
 
     pub fn are_all_alive(&self) -> bool {
         self.ids.is_empty() || self.ids.is_subset(&running_threads())
+    }
+
+    pub fn is_any_alive(&self) -> bool {
+        self.ids().any(has_rustdds_name)
     }
 }
 

@@ -27,6 +27,7 @@ mod departures;
 mod deprecated;
 mod discovery;
 mod failure;
+mod farewell;
 mod fragments;
 mod guard;
 mod health;

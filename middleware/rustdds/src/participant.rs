@@ -20,6 +20,7 @@ use tidewire_transport::{EndpointSpec, Prefix};
 
 use crate::cache::CacheSize;
 use crate::discovery::to_guid;
+use crate::farewell::Farewell;
 use crate::guard::{ListeningSockets, SocketGuard};
 use crate::health::RustDdsThreads;
 use crate::inbox::ReaderDelivery;
@@ -43,6 +44,8 @@ pub struct DdsParticipant {
     /// A token identifies a reader within the participant, even before it has a GUID.
     next_reader_token: Arc<AtomicUsize>,
     _receive_thread: Arc<ReceiveThread>,
+    /// IMPORTANT: this is dropped last, since the other fields keep RustDDS running.
+    _farewell: Arc<Farewell>,
 }
 
 impl DdsParticipant {
@@ -59,7 +62,8 @@ impl DdsParticipant {
             sockets.ignore_foreign_multicast();
         }
         sockets.enlarge_receive_buffers();
-        let guard = SocketGuard::new(sockets, to_guid(rustdds.guid()).prefix());
+        let prefix = to_guid(rustdds.guid()).prefix();
+        let guard = SocketGuard::new(sockets, prefix);
 
         // Each endpoint brings all its policies, so it inherits none.
         let no_policies = QosPolicies::qos_none();
@@ -76,7 +80,7 @@ impl DdsParticipant {
             commands,
             rustdds.status_listener(),
             state.clone(),
-            threads,
+            threads.clone(),
             guard,
             &options.name,
         )?;
@@ -88,6 +92,7 @@ impl DdsParticipant {
             state,
             next_reader_token: Arc::default(),
             _receive_thread: Arc::new(receive_thread),
+            _farewell: Arc::new(Farewell::new(prefix, &options, threads)),
         })
     }
 

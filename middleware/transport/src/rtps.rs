@@ -1,6 +1,9 @@
 //! The well-known ports of RTPS, the wire protocol of DDS, and the few messages that Tidewire
 //! writes without a backend. Section numbers refer to RTPS 2.5.
 
+use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
+
 use crate::Prefix;
 
 /// The discovery multicast port of domain 0 (RTPS 2.5, 9.6.2.3).
@@ -10,6 +13,12 @@ pub const DOMAIN_GAIN: u16 = 250;
 /// The distance from a domain's first port to the discovery unicast port of its first participant.
 /// Each participant has two ports.
 pub const UNICAST_OFFSET: u16 = 10;
+/// The default multicast group of discovery (9.6.1.4).
+#[doc(hidden)]
+pub const MULTICAST_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 0, 1);
+
+/// A datagram may be lost, and a duplicate is harmless.
+const SEND_COUNT: usize = 2;
 
 // The entity ids of a participant and of its endpoints for participant discovery (SPDP).
 const ENTITYID_PARTICIPANT: [u8; 4] = [0, 0, 1, 0xc1];
@@ -75,6 +84,21 @@ pub fn participant_dispose(departed: &Prefix) -> Vec<u8> {
     let flags = LITTLE_ENDIAN | HAS_INLINE_QOS | PAYLOAD_IS_KEY;
     let length = (body.len() as u16).to_le_bytes();
     [&header(3, departed)[..], &[DATA, flags], &length, &body].concat()
+}
+
+/// Sends a message of discovery to all participants of a domain that one interface reaches.
+#[doc(hidden)]
+pub fn multicast(interface: Ipv4Addr, domain: u16, message: &[u8]) -> io::Result<()> {
+    let socket = UdpSocket::bind((interface, 0))?;
+    rustix::net::sockopt::set_ip_multicast_if(&socket, &interface)?;
+    socket.set_multicast_loop_v4(true)?;
+
+    let port = u16::try_from(first_port(domain)).map_err(io::Error::other)?;
+    let group = SocketAddrV4::new(MULTICAST_GROUP, port);
+    for _ in 0..SEND_COUNT {
+        socket.send_to(message, group)?;
+    }
+    Ok(())
 }
 
 /// One entry of a little-endian parameter list.

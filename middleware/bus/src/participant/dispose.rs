@@ -7,20 +7,16 @@
 //! understand it.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 
 use tidewire_transport::{Prefix, rtps};
 
 use super::interfaces;
 
-/// Default multicast group of discovery (RTPS 2.5, 9.6.1.4).
-pub(super) const MULTICAST_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 0, 1);
 /// How many participants of a domain on one host have well-known ports.
 const MAX_PARTICIPANTS: u32 = 120;
 /// Each participant has one port for discovery, and the next for data.
 const PORTS_PER_PARTICIPANT: u32 = 2;
-/// The datagram may be lost, and a duplicate is harmless.
-const SEND_COUNT: usize = 2;
 
 /// Disposes the participant `dead` of `domain` by multicast on `chosen` interfaces, on all if
 /// empty.
@@ -29,7 +25,7 @@ pub(crate) fn send(domain: u16, chosen: &[IpAddr], dead: &Prefix) {
     let interfaces = if chosen.is_empty() { &interfaces::all() } else { chosen };
     for interface in interfaces {
         let IpAddr::V4(interface) = interface else { continue };
-        if let Err(error) = multicast(*interface, domain, &message) {
+        if let Err(error) = rtps::multicast(*interface, domain, &message) {
             tracing::debug!(%interface, %error, "cannot announce a killed participant by multicast");
         }
     }
@@ -46,19 +42,6 @@ pub(crate) fn send_to_local_ports(domain: u16, dead: &Prefix) -> io::Result<()> 
     for port in ports.map_while(|port| u16::try_from(port).ok()) {
         // Most of these ports are closed, which may make a later send fail.
         let _ = socket.send_to(&message, (Ipv4Addr::LOCALHOST, port));
-    }
-    Ok(())
-}
-
-pub(super) fn multicast(interface: Ipv4Addr, domain: u16, message: &[u8]) -> io::Result<()> {
-    let socket = UdpSocket::bind((interface, 0))?;
-    rustix::net::sockopt::set_ip_multicast_if(&socket, &interface)?;
-    socket.set_multicast_loop_v4(true)?;
-
-    let port = u16::try_from(rtps::first_port(domain)).map_err(io::Error::other)?;
-    let group = SocketAddrV4::new(MULTICAST_GROUP, port);
-    for _ in 0..SEND_COUNT {
-        socket.send_to(message, group)?;
     }
     Ok(())
 }

@@ -21,10 +21,10 @@ use parking_lot::Mutex;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::net::netlink::SocketAddrNetlink;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with, sockopt};
-use tidewire_transport::{Prefix, rtps};
+use tidewire_transport::Prefix;
+use tidewire_transport::rtps::{self, MULTICAST_GROUP};
 
 use super::Waker;
-use super::dispose::{MULTICAST_GROUP, multicast};
 use super::interfaces::{self, InterfaceAddress, InterfaceChoice};
 
 // The kernel's news of links and of IPv4 addresses: see rtnetlink(7).
@@ -199,7 +199,7 @@ impl Probes {
         if now >= self.due {
             let probe = rtps::header(1, &Prefix::default());
             for interface in candidates {
-                if let Err(error) = multicast(interface.address, domain, &probe) {
+                if let Err(error) = rtps::multicast(interface.address, domain, &probe) {
                     tracing::debug!(%interface, %error, "cannot probe for other participants");
                 }
             }
