@@ -41,6 +41,8 @@ const STREAM_NAME: &str = "table";
 pub struct Reading {
     table: Table,
     time_parser: TimeParser,
+    /// The last line that [`Self::time_of_line`] has parsed, and its time.
+    parsed_line: Option<(u64, i64)>,
 }
 
 /// Why a row is invalid.
@@ -67,7 +69,7 @@ pub enum Times {
 
 impl Reading {
     fn new(table: Table) -> Self {
-        Self { table, time_parser: TimeParser::default() }
+        Self { table, time_parser: TimeParser::default(), parsed_line: None }
     }
 
     /// Infers the format from the beginning of a table, which must end with a complete row. Invalid
@@ -281,6 +283,18 @@ impl Reading {
         self.parse_time(&cell_at)
     }
 
+    /// Works like [`Self::time`], for a caller that may then pass the same line to [`Self::row`].
+    /// The row counts only once in the order of the times.
+    pub fn time_of_line<'r>(
+        &mut self,
+        line: u64,
+        cell_at: impl Fn(usize) -> Option<&'r str>,
+    ) -> Option<i64> {
+        let time = self.parse_time(&cell_at).ok()?;
+        self.parsed_line = Some((line, time));
+        Some(time)
+    }
+
     /// Parses the cells of a row that starts at `line`. `None` for a comment or a repeated header.
     ///
     /// # Errors
@@ -300,9 +314,12 @@ impl Reading {
             let what = format!("{} cells, where the table has {}", cells.len(), self.table.width);
             return Err(RowError { cell: last_filled, what, is_below: self.may_be_footer(cells) });
         }
-        let time_ns = self
-            .parse_time(&cell_at)
-            .map_err(|error| RowError { is_below: self.may_be_footer(cells), ..error })?;
+        let time_ns = match self.parsed_line {
+            Some((parsed_line, time)) if parsed_line == line => time,
+            _ => self
+                .parse_time(&cell_at)
+                .map_err(|error| RowError { is_below: self.may_be_footer(cells), ..error })?,
+        };
 
         let mut values = Vec::with_capacity(self.table.columns.len());
         for column in &self.table.columns {

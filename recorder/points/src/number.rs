@@ -335,14 +335,36 @@ fn long_json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
         return library_json(bytes, start);
     }
 
+    Some((Literal::Float(with_sign(scale_down(mantissa, decimals), is_negative)), end))
+}
+
+/// Returns `mantissa` with its last `decimals` digits behind the point.
+#[inline]
+fn scale_down(mantissa: u64, decimals: usize) -> f64 {
     let power = POWERS_OF_TEN[decimals];
     // If both operands are exact, the quotient is correctly rounded.
-    let number = if mantissa < MAX_EXACT_INTEGER {
+    if mantissa < MAX_EXACT_INTEGER {
         mantissa as f64 / power as f64
     } else {
         divide(mantissa, power)
-    };
-    Some((Literal::Float(with_sign(number, is_negative)), end))
+    }
+}
+
+/// A number such as `-12,5`, and the offset after it. The caller checks what follows there.
+#[inline]
+pub fn with_decimal_comma(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
+    let (is_negative, digits_start) = sign(bytes, start)?;
+    let (whole, whole_end) = magnitude(bytes, digits_start)?;
+    if *bytes.get(whole_end)? != b',' {
+        return json(bytes, start).filter(|(_, end)| *end == whole_end);
+    }
+
+    let (mantissa, end) = append_digits(bytes, whole_end + 1, whole);
+    let decimals = end - whole_end - 1;
+    if decimals == 0 || whole_end - digits_start + decimals > MAX_DIGITS {
+        return None;
+    }
+    Some((Literal::Float(with_sign(scale_down(mantissa, decimals), is_negative)), end))
 }
 
 /// The last tier of [`json`].

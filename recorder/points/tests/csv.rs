@@ -250,3 +250,24 @@ fn a_number_can_mark_a_missing_value() {
 
     assert_eq!(valid_rows(&[("missing", "-9999")], text), ["m 1777636800000000000 w=Float(1.5)"]);
 }
+
+#[test]
+fn local_times_and_decimal_commas_read_alike_on_the_fast_and_the_slow_path() {
+    let numbers = ["1,5", "-0,25", "7", "-0", "1.234", "\"2,5\"", " 3,5", "007", "1,5e3", "", "x"];
+    let long_numbers = ["0,1234567890123456", "1234567890,0123456789", "18446744073709551615"];
+    let mut text = String::from("Datum;Zeit;Ort;a;b\r\n");
+    // Summer time ends in this night, so the hour from two o'clock comes twice.
+    for (row, hour) in [0, 1, 2, 2, 3].into_iter().flat_map(|hour| [hour; 60]).enumerate() {
+        let number = numbers.iter().chain(&long_numbers).cycle().nth(row).unwrap();
+        let place = ["Köln", "Süd\u{a0}", "Öl"][row % 3];
+        text += &format!("25.10.2026;{hour:02}:{:02};{place};{number};{row},5\r\n", row % 60);
+    }
+    let options = [("tags", "Ort"), ("zone", "Europe/Berlin")];
+    // A marker that is a number keeps all rows off the fast path.
+    let slow_options = [options[0], options[1], ("missing", "-9999")];
+
+    let (rows, report) = read(&options, text.as_bytes());
+
+    assert_eq!((report.taken, report.refused), (279, 21), "{report}");
+    assert_eq!((rows, report), read(&slow_options, text.as_bytes()));
+}

@@ -1,5 +1,5 @@
-//! The fast path of CSV: rows with simple quoting, plain numbers and plain timestamps go straight
-//! from bytes into columns.
+//! The fast path of CSV: rows with simple quoting and plain numbers go straight from bytes into
+//! columns.
 //!
 //! The table's [`Layout`] says what each cell of a row is. Throughout this file, `None` means that
 //! the slow path must read the row, because it is unusual, invalid or incomplete.
@@ -19,26 +19,44 @@ use crate::timestamp::Clock;
 /// The common spellings of a missing number. The slow path knows more.
 const MISSING_WORDS: [&[u8]; 5] = [b"", b"nan", b"null", b"na", b"-"];
 
+/// Where a row begins.
+#[derive(Clone, Copy)]
+pub struct RowStart {
+    pub offset: usize,
+    pub line: u64,
+}
+
+/// What is left to do for a row whose values are set.
+struct ParsedCells {
+    /// `None` if the layout has no [`CellRole::Time`].
+    time: Option<i64>,
+    value_count: usize,
+    next_row: usize,
+}
+
 /// Adds the row at `start` to the measurement `shape`, and returns the offset of the next row.
 /// After `None`, nothing has been added. `tag_key` is scratch space.
 pub fn read_row(
     builder: &mut RowBuilder<'_>,
     cache: &HeadCache,
-    layout: &Layout,
+    layout: &mut Layout,
     shape: usize,
     tag_key: &mut TagKey,
     bytes: &[u8],
-    start: usize,
+    start: RowStart,
 ) -> Option<usize> {
     builder.begin_point();
     tag_key.clear();
 
     // The row writer borrows the whole builder, so the clock is taken out meanwhile.
     let mut clock = std::mem::take(&mut builder.clock);
-    let parsed = read_cells(&mut builder.row(shape), &mut clock, layout, tag_key, bytes, start);
+    let mut row = builder.row(shape);
+    let parsed = read_cells(&mut row, &mut clock, layout, tag_key, bytes, start.offset);
     builder.clock = clock;
 
-    if let Some((row, next_row)) = parsed
+    if let Some(ParsedCells { time, value_count, next_row }) = parsed
+        && let Some(time) = time.or_else(|| read_other_time(layout, bytes, start))
+        && let row = (PendingRow { time, value_count })
         && row.commit(builder, cache, shape, &layout.tag_names, tag_key).is_ok()
     {
         return Some(next_row);
@@ -47,8 +65,26 @@ pub fn read_row(
     None
 }
 
-/// Writes the values of a row into `row`, and its tags into `tag_key`. Also returns the offset of
-/// the next row.
+/// Reads a time in any format, such as a local date beside a time of day.
+#[inline(never)]
+fn read_other_time(layout: &mut Layout, bytes: &[u8], start: RowStart) -> Option<i64> {
+    let may_be_comment = bytes[start.offset] == b'#';
+    if may_be_comment {
+        return None;
+    }
+    let separator = layout.separator;
+    layout.reading.time_of_line(start.line, |index| {
+        let mut offset = start.offset;
+        for _ in 0..index {
+            let (_, end) = read_cell(bytes, offset, separator)?;
+            offset = end + 1;
+        }
+        let (cell, _) = read_cell(bytes, offset, separator)?;
+        str::from_utf8(cell).ok()
+    })
+}
+
+/// Writes the values of a row into `row`, and its tags into `tag_key`.
 #[inline]
 fn read_cells(
     row: &mut RowWriter<'_>,
@@ -57,7 +93,7 @@ fn read_cells(
     tag_key: &mut TagKey,
     bytes: &[u8],
     start: usize,
-) -> Option<(PendingRow, usize)> {
+) -> Option<ParsedCells> {
     let separator = layout.separator;
     let mut offset = start;
     let mut row_time = None;
@@ -71,15 +107,19 @@ fn read_cells(
         }
 
         offset = match role {
-            CellRole::Field { field, kind: Some(Kind::Number) } => {
-                let (number, end) = read_number(bytes, offset, separator)?;
+            CellRole::Field { field, kind: Some(Kind::Number), has_decimal_comma } => {
+                let (number, end) = if *has_decimal_comma {
+                    read_comma_number(bytes, offset, separator)?
+                } else {
+                    read_number(bytes, offset, separator)?
+                };
                 if let Some(number) = number {
                     row.set_number(layout.shape_fields[*field], number);
                     value_count += 1;
                 }
                 end
             }
-            CellRole::Field { field, kind } => {
+            CellRole::Field { field, kind, .. } => {
                 let (text, end) = read_cell(bytes, offset, separator)?;
                 if !text.is_empty() {
                     let value = text_or_boolean(text, *kind)?;
@@ -110,7 +150,7 @@ fn read_cells(
     }
 
     let next_row = skip_line_end(bytes, offset)?;
-    Some((PendingRow { time: row_time?, value_count }, next_row))
+    Some(ParsedCells { time: row_time, value_count, next_row })
 }
 
 #[inline(always)]
@@ -131,12 +171,24 @@ fn read_cell(bytes: &[u8], offset: usize, separator: u8) -> Option<(&[u8], usize
     if let [b'"', inner @ ..] = rest {
         let len = inner.iter().position(|byte| matches!(byte, b'"' | b'\n'))?;
         let is_closed = inner[len] == b'"' && inner.get(len + 1) != Some(&b'"');
-        return is_closed.then(|| (inner[..len].trim_ascii(), offset + len + 2));
+        return is_closed.then(|| (trim(&inner[..len]), offset + len + 2));
     }
 
     let is_end = |byte: &u8| *byte == separator || matches!(byte, b'\n' | b'\r' | b'"');
     let len = rest.iter().position(is_end)?;
-    (rest[len] != b'"').then(|| (rest[..len].trim_ascii(), offset + len))
+    (rest[len] != b'"').then(|| (trim(&rest[..len]), offset + len))
+}
+
+/// Trims as the slow path does, which also knows blanks beyond ASCII, such as a no-break space.
+#[inline]
+fn trim(cell: &[u8]) -> &[u8] {
+    let cell = cell.trim_ascii();
+    match (cell.first(), cell.last()) {
+        (Some(first), Some(last)) if !(first | last).is_ascii() => {
+            str::from_utf8(cell).map_or(cell, |text| text.trim().as_bytes())
+        }
+        _ => cell,
+    }
 }
 
 /// Reads a cell of a numeric column. Returns its number, unless that is missing, and the offset
@@ -166,8 +218,25 @@ fn read_number(bytes: &[u8], mut offset: usize, separator: u8) -> Option<(Option
         return fills_quotes.then_some((Some(number), end));
     }
 
-    let is_missing = MISSING_WORDS.iter().any(|word| cell.eq_ignore_ascii_case(word));
-    is_missing.then_some((None, end))
+    is_missing(cell).then_some((None, end))
+}
+
+/// Works like [`read_number`], in a column with decimal commas.
+fn read_comma_number(
+    bytes: &[u8],
+    offset: usize,
+    separator: u8,
+) -> Option<(Option<Literal>, usize)> {
+    let (cell, end) = read_cell(bytes, offset, separator)?;
+    let quotes = usize::from(bytes[offset] == b'"');
+    match number::with_decimal_comma(bytes, offset + quotes) {
+        Some((number, number_end)) => (number_end + quotes == end).then_some((Some(number), end)),
+        None => is_missing(cell).then_some((None, end)),
+    }
+}
+
+pub fn is_missing(cell: &[u8]) -> bool {
+    MISSING_WORDS.iter().any(|word| cell.eq_ignore_ascii_case(word))
 }
 
 /// Reads the time cell. Returns nanoseconds since the Unix epoch, and the offset after the cell.

@@ -23,9 +23,8 @@ pub struct Layout {
     pub separator: u8,
     /// How times are written.
     pub times: Times,
-    /// Whether each number means what it does in JSON. It does not where `1.234` is 1234, or where
-    /// `-9999` marks a missing value.
-    has_plain_numbers: bool,
+    /// Whether a number such as `-9999` marks a missing value.
+    has_numeric_marker: bool,
     /// The role of each cell of a row.
     pub roles: Vec<CellRole>,
     field_names: Vec<String>,
@@ -45,7 +44,7 @@ pub struct Layout {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CellRole {
-    /// The cell is unused, or part of a time that only the slow path can read.
+    /// The cell is unused, or part of a time that only [`Layout::reading`] can parse.
     Skipped,
     Time,
     Tag,
@@ -54,6 +53,7 @@ pub enum CellRole {
         field: usize,
         /// The column's type. If detection saw no value, it is inferred for each cell.
         kind: Option<Kind>,
+        has_decimal_comma: bool,
     },
 }
 
@@ -68,10 +68,8 @@ impl Layout {
 
         let (time_cell, times) = reading.times();
         let is_numeric = |marker: &String| marker.bytes().any(|byte| byte.is_ascii_digit());
-        let has_plain_numbers = !reading.columns().iter().any(Column::has_decimal_comma)
-            && !options.missing.iter().any(is_numeric);
         let mut layout = Self {
-            has_plain_numbers,
+            has_numeric_marker: options.missing.iter().any(is_numeric),
             measurement: options.measurement.clone(),
             separator: reading.separator(),
             times,
@@ -101,8 +99,11 @@ impl Layout {
             } else {
                 let is_kind_known = !column.is_empty() || column.kind == Kind::Text;
                 let kind = is_kind_known.then_some(column.kind);
-                self.roles[column.place()] =
-                    CellRole::Field { field: self.field_names.len(), kind };
+                self.roles[column.place()] = CellRole::Field {
+                    field: self.field_names.len(),
+                    kind,
+                    has_decimal_comma: column.has_decimal_comma(),
+                };
                 self.field_names.push(name.to_owned());
             }
         }
@@ -148,7 +149,7 @@ impl Layout {
     fn numeric_field(&self, column_name: &str) -> Option<usize> {
         let column = &self.reading.columns()[self.reading.column(column_name)?];
         match self.roles[column.place()] {
-            CellRole::Field { field, kind: None | Some(Kind::Number) } => Some(field),
+            CellRole::Field { field, kind: None | Some(Kind::Number), .. } => Some(field),
             _ => None,
         }
     }
@@ -183,10 +184,10 @@ impl Layout {
         shape
     }
 
-    /// Whether the fast path can read the table's times and numbers.
+    /// Whether the fast path can read the table's numbers.
     pub fn suits_fast_path(&self) -> bool {
         let has_decimals = self.decimal_columns.iter().any(Option::is_some);
-        self.times != Times::Other && self.has_plain_numbers && !has_decimals
+        !self.has_numeric_marker && !has_decimals
     }
 }
 

@@ -21,6 +21,7 @@ use crate::retry::RetryBudget;
 use crate::row_builder::RowBuilder;
 use crate::{Heads, PointError, Report, Target};
 use detect::{DETECTION_BYTES, Detection, detect};
+use fast::RowStart;
 use footer::PossibleFooter;
 use layout::Layout;
 use row::TagKey;
@@ -170,7 +171,7 @@ impl<'a> CsvReader<'a> {
 
             // The slow path does not flush new heads by itself.
             if layout.suits_fast_path() {
-                offset = self.read_fast(&layout, shape, bytes, offset);
+                offset = self.read_fast(&mut layout, shape, bytes, offset);
             } else if self.builder.should_flush_heads() {
                 self.builder.flush_heads();
             }
@@ -190,7 +191,7 @@ impl<'a> CsvReader<'a> {
     /// Reads rows from `offset` on until one needs the slow path, and returns its offset.
     fn read_fast(
         &mut self,
-        layout: &Layout,
+        layout: &mut Layout,
         shape: usize,
         bytes: &[u8],
         mut offset: usize,
@@ -201,8 +202,9 @@ impl<'a> CsvReader<'a> {
             let mut cache = heads.cache.read();
             let mut needs_slow_path = false;
             while !builder.is_full() && !builder.should_flush_heads() {
+                let start = RowStart { offset, line: self.line_number };
                 let Some(next_row) =
-                    fast::read_row(builder, &cache, layout, shape, tag_key, bytes, offset)
+                    fast::read_row(builder, &cache, layout, shape, tag_key, bytes, start)
                 else {
                     needs_slow_path = true;
                     break;
