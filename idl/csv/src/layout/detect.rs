@@ -41,7 +41,7 @@ pub(crate) fn detect_regular(
         let separators = line.bytes().filter(|byte| *byte == separator).count();
         separators + 1 == width && line.starts_with(|c: char| c.is_ascii_digit())
     };
-    let rows = head.lines().skip(1);
+    let rows = head.lines().skip(1).filter(|line| !line.is_empty());
     if !rows.clone().all(is_regular) {
         return None;
     }

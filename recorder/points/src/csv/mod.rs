@@ -6,6 +6,7 @@
 
 mod cells;
 mod detect;
+mod excerpt;
 mod fast;
 mod footer;
 mod layout;
