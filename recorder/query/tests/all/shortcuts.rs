@@ -530,6 +530,34 @@ fn a_sort_by_keys_and_time_does_not_depend_on_shortcuts_or_on_memory() {
 }
 
 #[test]
+fn distinct_rows_do_not_depend_on_shortcuts_or_on_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let _store = recording(dir.path(), &mut Random::from_env());
+
+    for sql in [
+        "SELECT site, count(DISTINCT n) FROM dense GROUP BY site",
+        "SELECT n % 5, count(DISTINCT point) FROM sparse GROUP BY 1",
+        "SELECT DISTINCT n % 5, site, point, round(x / 1e7) FROM sparse",
+        "SELECT site, count(DISTINCT n) FROM dense WHERE n * n < 0 GROUP BY site",
+        "SELECT site, n FROM sparse UNION SELECT point, n FROM dense",
+    ] {
+        assert_same_with_shortcut(dir.path(), sql, "DistinctPairsExec");
+    }
+
+    // Nearly each row has a string of its own, and these take more than a share of the memory.
+    let copies = "SELECT time, site, copy FROM dense, unnest(range(6)) AS copies (copy)";
+    let sql = format!(
+        "SELECT site, count(DISTINCT concat(CAST(time AS BIGINT), copy % 5)) FROM ({copies}) \
+         GROUP BY site"
+    );
+    let small =
+        Engine::open_with(dir.path(), EngineOptions::default().with_memory(48 << 20)).unwrap();
+    let with_none = Engine::open(dir.path()).unwrap().without(&SHORTCUTS);
+    assert_same_with_shortcut(dir.path(), &sql, "DistinctPairsExec");
+    assert_eq!(result_lines(&small, &sql), result_lines(&with_none, &sql));
+}
+
+#[test]
 fn subtotals_and_local_hours_do_not_depend_on_shortcuts() {
     let dir = tempfile::tempdir().unwrap();
     let _store = recording(dir.path(), &mut Random::from_env());

@@ -8,11 +8,13 @@
 //! are its earliest and latest rows.
 
 mod aggregate;
+mod distinct;
 mod ends;
 mod order;
 pub(super) mod pipeline;
 mod range_join;
 mod ranks;
+mod resume;
 mod series_sort;
 mod substring;
 
@@ -35,8 +37,8 @@ pub(crate) use range_join::{RangeJoinExec, SmallerSideFirst};
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortcut {
-    /// Groups by tags and time buckets are looked up once for each run of rows, and `LIKE` searches
-    /// many rows at once.
+    /// Groups by tags and time buckets are looked up once for each run of rows, distinct rows are
+    /// kept as numbers, and `LIKE` searches many rows at once.
     Runs,
     /// Aggregates of whole blocks come from their statistics.
     Statistics,
@@ -99,6 +101,10 @@ impl PhysicalOptimizerRule for Shortcuts {
             plan = replace_local(plan, TreeNodeRecursion::Continue, range_join::by_ranges)?;
         }
         plan = replace_local(plan, TreeNodeRecursion::Jump, |node| self.replace(node))?;
+        if self.is_enabled(Shortcut::Runs) {
+            let by_pairs = |node: &Arc<dyn ExecutionPlan>| distinct::by_pairs(node.downcast_ref()?);
+            plan = replace_local(plan, TreeNodeRecursion::Continue, by_pairs)?;
+        }
         // This comes last, since it is for the sorts that no scan could replace.
         if self.is_enabled(Shortcut::Order) {
             let by_groups =

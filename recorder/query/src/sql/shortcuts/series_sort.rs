@@ -5,13 +5,11 @@
 //! If the rows do not fit into memory, or have too many groups, DataFusion's sort takes over.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use datafusion::arrow::array::{Array, AsArray, RecordBatch};
 use datafusion::arrow::compute::{SortColumn, interleave_record_batch, lexsort_to_indices};
-use datafusion::arrow::datatypes::{
-    DataType, Field, Schema, SchemaRef, TimeUnit, TimestampNanosecondType,
-};
+use datafusion::arrow::datatypes::{DataType, Field, Schema, TimeUnit, TimestampNanosecondType};
 use datafusion::common::{Result, internal_err};
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -19,12 +17,12 @@ use datafusion::physical_expr::LexOrdering;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::spill::get_record_batch_memory_size;
 use datafusion::physical_plan::stream::{EmptyRecordBatchStream, RecordBatchStreamAdapter};
-use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{TryStreamExt, stream};
 
 use super::aggregate::KeyInterner;
 use super::pipeline::{Expr, evaluate_all};
+use super::resume::resumed_input;
 
 /// With more groups, numbering and sorting them costs as much as sorting the rows.
 const MAX_GROUPS: usize = 1 << 18;
@@ -95,36 +93,8 @@ impl SeriesSortExec {
         rest: SendableRecordBatchStream,
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
-        let schema = self.schema();
-        let all =
-            RecordBatchStreamAdapter::new(schema.clone(), stream::iter(read).map(Ok).chain(rest));
-        let partition =
-            Arc::new(BegunStream { schema: schema.clone(), rows: Mutex::new(Some(Box::pin(all))) });
-        let input = StreamingTableExec::try_new(schema, vec![partition], None, [], false, None)?;
-        SortExec::new(self.order.clone(), Arc::new(input)).execute(0, context)
-    }
-}
-
-/// Makes a stream the input of a plan, which can then run once.
-struct BegunStream {
-    schema: SchemaRef,
-    rows: Mutex<Option<SendableRecordBatchStream>>,
-}
-
-impl fmt::Debug for BegunStream {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("BegunStream")
-    }
-}
-
-impl PartitionStream for BegunStream {
-    fn schema(&self) -> &SchemaRef {
-        &self.schema
-    }
-
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let rows = self.rows.lock().unwrap_or_else(PoisonError::into_inner).take();
-        rows.unwrap_or_else(|| Box::pin(EmptyRecordBatchStream::new(self.schema.clone())))
+        let input = resumed_input(read.into_iter().map(Ok), rest)?;
+        SortExec::new(self.order.clone(), input).execute(0, context)
     }
 }
 
