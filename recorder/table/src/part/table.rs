@@ -81,6 +81,13 @@ impl Numbering {
 
     #[inline]
     fn index_of(&self, number: u32) -> Option<usize> {
+        // The numbers in a file mostly have no gaps, which saves the search.
+        let (lowest, _) = *self.by_number.first()?;
+        if let Some(&(found, index)) = self.by_number.get(number.checked_sub(lowest)? as usize)
+            && found == number
+        {
+            return Some(index as usize);
+        }
         let found = self.by_number.binary_search_by_key(&number, |(number, _)| *number).ok()?;
         let (_, index) = self.by_number[found];
         Some(index as usize)

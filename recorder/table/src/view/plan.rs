@@ -3,7 +3,7 @@
 //! The rows in one run, or in one block of a file, are a *segment*. Segments that overlap in time
 //! must be merged, so they form a *group*. A segment that is alone in its group is read as it is.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use super::{Layer, TableView};
 
@@ -21,30 +21,43 @@ pub struct Segment {
     pub max_time: i64,
 }
 
-impl TableView {
-    /// The groups of a series within a time range. They ascend in time, and do not overlap.
-    pub(super) fn segment_groups(
-        &self,
-        series: u32,
-        times: &RangeInclusive<i64>,
-    ) -> Vec<Vec<Segment>> {
-        let mut segments = self.segments(series, times);
-        segments.sort_by_key(|segment| segment.min_time);
+/// The groups of one series. A scan fills the same value for each, since a table may have millions.
+#[derive(Default)]
+pub(super) struct SegmentGroups {
+    segments: Vec<Segment>,
+    /// The places of each group's segments.
+    groups: Vec<Range<usize>>,
+}
 
-        let mut groups: Vec<Vec<Segment>> = Vec::new();
+impl SegmentGroups {
+    /// Finds the groups of a series within a time range. They ascend in time, and do not overlap.
+    pub fn find(&mut self, view: &TableView, series: u32, times: &RangeInclusive<i64>) {
+        self.segments.clear();
+        view.add_segments(series, times, &mut self.segments);
+        self.segments.sort_by_key(|segment| segment.min_time);
+
+        self.groups.clear();
         let mut group_end = i64::MIN;
-        for segment in segments {
-            match groups.last_mut() {
-                Some(group) if segment.min_time <= group_end => group.push(segment),
-                _ => groups.push(vec![segment]),
+        for (place, segment) in self.segments.iter().enumerate() {
+            match self.groups.last_mut() {
+                Some(group) if segment.min_time <= group_end => group.end = place + 1,
+                _ => self.groups.push(place..place + 1),
             }
             group_end = group_end.max(segment.max_time);
         }
-        groups
     }
 
-    fn segments(&self, series: u32, times: &RangeInclusive<i64>) -> Vec<Segment> {
-        let mut segments = Vec::new();
+    pub fn reverse(&mut self) {
+        self.groups.reverse();
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &[Segment]> {
+        self.groups.iter().map(|group| &self.segments[group.clone()])
+    }
+}
+
+impl TableView {
+    fn add_segments(&self, series: u32, times: &RangeInclusive<i64>, segments: &mut Vec<Segment>) {
         for (index, layer) in self.layers.iter().enumerate() {
             match layer {
                 Layer::Run(run) => {
@@ -75,6 +88,5 @@ impl TableView {
                 }
             }
         }
-        segments
     }
 }

@@ -10,7 +10,7 @@
 use std::ops::{ControlFlow, Range};
 
 use super::piece::LoadedRows;
-use super::plan::Segment;
+use super::plan::{Segment, SegmentGroups};
 use super::{Layer, OnReadError, Piece, ReadRequest, TableView, Take};
 use crate::cells::Cells;
 use crate::error::TableError;
@@ -47,9 +47,11 @@ impl TableView {
         request: &ReadRequest<'_>,
         take: &mut dyn FnMut(u32, &Piece<'_>),
     ) {
+        let mut groups = SegmentGroups::default();
         for series in request.series {
-            for group in self.segment_groups(*series, &request.times) {
-                if let [segment] = &group[..]
+            groups.find(self, *series, &request.times);
+            for group in groups.iter() {
+                if let [segment] = group
                     && let Some(statistics) = self.statistics(segment, request)
                 {
                     take(*series, &statistics.as_piece());
@@ -66,13 +68,14 @@ impl TableView {
     ) -> Result<(), TableError> {
         let loaded = self.layers.iter().map(|_| None).collect();
         let mut scan = ViewScan { view: self, request, on_error, loaded };
+        let mut groups = SegmentGroups::default();
         for series in request.series {
-            let mut groups = self.segment_groups(*series, &request.times);
+            groups.find(self, *series, &request.times);
             if request.newest_first {
                 groups.reverse();
             }
-            for group in groups {
-                if scan.read_group(*series, &group, take)?.is_break() {
+            for group in groups.iter() {
+                if scan.read_group(*series, group, take)?.is_break() {
                     break;
                 }
             }
