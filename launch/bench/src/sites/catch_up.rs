@@ -71,13 +71,12 @@ fn run_once(bench: &SitesBench<'_>, options: &[&str]) -> Result<CatchUpRun, Benc
     let sites = BridgedSites::start(bench.program, bench.scratch, &options, Some(&link))?;
     let backlog = sites.topic("old")?;
     let live = sites.topic("live")?;
-    let payload = payload(BACKLOG_SAMPLE_BYTES);
-    let live_payload = &payload[..LIVE_SAMPLE_BYTES];
+    let live_payload = &payload(LIVE_SAMPLE_BYTES);
 
-    // The link is still closed. This backlog fills it for the whole run.
+    // The link is still closed. This backlog fills it for the whole run, since noise does not compress.
     let backlog_bytes = (LINK_BYTES_PER_SECOND * OBSERVED_TIME.as_secs_f64()) as usize;
     for _ in 0..backlog_bytes / BACKLOG_SAMPLE_BYTES {
-        backlog.send(&payload)?;
+        backlog.send(&payload(BACKLOG_SAMPLE_BYTES))?;
     }
     // The other site must discover the writer of live samples before they are timed.
     live.send(live_payload)?;

@@ -101,7 +101,7 @@ fn compare_with_zenoh(
     let ours = BridgedSites::start(bench.program, bench.scratch, options, None)?;
     let theirs = Pair::start(free_port()?, TIMEOUT).map_err(fail)?;
     let transports: [&dyn Way; 2] = [&ours.topic("bench")?, &theirs];
-    let payload = payload(size.bytes);
+    let payloads = payloads(size.bytes);
 
     let mut latencies = [Vec::new(), Vec::new()];
     let mut rates = [Vec::new(), Vec::new()];
@@ -110,8 +110,8 @@ fn compare_with_zenoh(
         (bench.progress)(&step);
         // The sides take turns to go first.
         for side in [round % 2, 1 - round % 2] {
-            latencies[side].push(one_way(transports[side], &payload)?);
-            rates[side].push(rate(transports[side], &payload, size.count)?);
+            latencies[side].push(one_way(transports[side], &payloads)?);
+            rates[side].push(rate(transports[side], &payloads, size.count)?);
         }
     }
     Ok(vec![
@@ -124,10 +124,17 @@ fn payload(bytes: usize) -> Vec<u8> {
     CDR_HEADER.into_iter().chain(std::iter::repeat_with(rand::random)).take(bytes).collect()
 }
 
+/// Different payloads to send in turn. A bridge would compress one that is repeated to nothing.
+fn payloads(bytes: usize) -> Vec<Vec<u8>> {
+    // This is far more than a batch and the history that it is compressed against.
+    const TOTAL_BYTES: usize = 256 << 10;
+    std::iter::repeat_with(|| payload(bytes)).take(TOTAL_BYTES.div_ceil(bytes)).collect()
+}
+
 /// Returns the median latency of samples that go one by one, in µs.
-fn one_way(transport: &dyn Way, payload: &[u8]) -> Result<f64, BenchError> {
+fn one_way(transport: &dyn Way, payloads: &[Vec<u8>]) -> Result<f64, BenchError> {
     let mut latencies = Vec::with_capacity(LATENCY_SAMPLES);
-    for _ in 0..LATENCY_SAMPLES {
+    for payload in payloads.iter().cycle().take(LATENCY_SAMPLES) {
         std::thread::sleep(Duration::from_millis(1));
         let begun = Instant::now();
         transport.send(payload)?;
@@ -138,10 +145,11 @@ fn one_way(transport: &dyn Way, payload: &[u8]) -> Result<f64, BenchError> {
 }
 
 /// Samples a second, until the last one has arrived.
-fn rate(transport: &dyn Way, payload: &[u8], count: usize) -> Result<f64, BenchError> {
+fn rate(transport: &dyn Way, payloads: &[Vec<u8>], count: usize) -> Result<f64, BenchError> {
     let begun = Instant::now();
     std::thread::scope(|scope| {
-        let sending = scope.spawn(|| (0..count).try_for_each(|_| transport.send(payload)));
+        let mut to_send = payloads.iter().cycle().take(count);
+        let sending = scope.spawn(move || to_send.try_for_each(|payload| transport.send(payload)));
         (0..count).try_for_each(|_| transport.receive())?;
         sending.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })?;
