@@ -7,7 +7,7 @@ use tidewire_edge::base::Usage;
 use tidewire_edge::base::wrap::width;
 use tidewire_edge::cli::commands::Cli;
 use tidewire_edge::cli::grammar::{self, aliases};
-use tidewire_edge::cli::help;
+use tidewire_edge::cli::{help, short_help};
 
 fn command() -> Command {
     crate::edition::install();
@@ -140,6 +140,32 @@ fn every_command_is_in_one_group() {
         assert_eq!(help.matches(&format!("\n  {name} ")).count(), 1, "{name}: {help}");
     }
     assert!(help.contains("dashboard"), "{help}");
+}
+
+#[test]
+fn the_everyday_options_exist_and_fit_on_a_screen() {
+    let commands = commands();
+    for (path, options) in short_help::EVERYDAY_OPTIONS {
+        let (_, command) = commands.iter().find(|(name, _)| name == path).expect(path);
+        for option in options.split(' ') {
+            let exists = command.get_arguments().any(|arg| arg.get_long() == Some(option));
+            assert!(exists, "`{path}` has no --{option}");
+        }
+    }
+
+    let mut root = grammar::everyday_command::<super::Command>();
+    root.build();
+    for name in short_help::EVERYDAY_COMMANDS {
+        assert!(!root.find_subcommand(name).expect(name).is_hide_set());
+    }
+    for (path, _) in &commands {
+        let words = path.split_whitespace();
+        let command = words.fold(&root, |parent, word| parent.find_subcommand(word).unwrap());
+        let (hidden, shown): (Vec<&Arg>, _) =
+            command.get_arguments().partition(|arg| arg.is_hide_set());
+        assert!(shown.len() <= 20, "`{path}` needs an entry in EVERYDAY_OPTIONS");
+        assert!(!hidden.iter().any(|arg| arg.is_required_set()), "`{path}` hides what it needs");
+    }
 }
 
 /// The words of a shell command up to a pipe, a redirection or a comment.

@@ -52,7 +52,8 @@ fn list_by_task(root: &Command) -> String {
         root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);
     let mut text = String::new();
     for (task, names) in GROUPS {
-        let commands: Vec<_> = names.iter().filter_map(|name| root.find_subcommand(name)).collect();
+        let present = names.iter().filter_map(|name| root.find_subcommand(name));
+        let commands: Vec<_> = present.filter(|command| !command.is_hide_set()).collect();
         if commands.is_empty() {
             continue;
         }

@@ -16,6 +16,7 @@ pub mod grammar;
 pub mod help;
 pub mod launch;
 pub mod recording;
+pub mod short_help;
 pub(crate) mod tools;
 
 use clap::Subcommand;

@@ -13,12 +13,17 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
 
 use super::commands::{Cli, Commands};
-use super::help;
+use super::{help, short_help};
 use crate::base::{Usage, edition};
 
 /// The tree of all commands and options, with their help laid out.
 pub fn command<C: Commands>() -> Command {
     help::laid_out(C::describe(Cli::<C>::command()))
+}
+
+/// The same tree as `-h` shows it.
+pub fn everyday_command<C: Commands>() -> Command {
+    help::laid_out(short_help::everyday(C::describe(Cli::<C>::command())))
 }
 
 /// Parses a command line. If that asks for help or the version, this prints it and exits.
@@ -36,6 +41,12 @@ pub fn parse<C: Commands>(args: &[OsString]) -> Result<Cli<C>, Usage> {
         Err(error) => error,
     };
     // Clap returns help and the version as errors.
+    if error.kind() == ErrorKind::DisplayHelp
+        && !args.iter().any(|word| word == "--help")
+        && let Err(short_help) = everyday_command::<C>().try_get_matches_from(args)
+    {
+        short_help.exit();
+    }
     if !error.use_stderr() || error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
         error.exit();
     }
