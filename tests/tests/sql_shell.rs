@@ -8,7 +8,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
-use tidewire_tests::{Child, CommandOutput, Peer, Recording, Server, TIMEOUT, binary, text, until};
+use tidewire_tests::{
+    Child, CommandOutput, Peer, Recording, Server, TIMEOUT, binary, cli, text, until,
+};
 use tidewire_types::sensor::Temperature;
 
 // What a terminal sends for each key.
@@ -95,9 +97,9 @@ const ENDLESS_QUERY: &str = "SELECT count(a.value * b.value) \
 
 /// Runs `tidewire sql` in a terminal. Each step waits for one string and types another. Keys in a
 /// list are repeated until the next step's string appears.
-fn type_into_shell(dir: &Path, home: &Path, steps: &Value) -> String {
+fn type_into_shell(source: [&str; 2], home: &Path, steps: &Value) -> String {
     let mut terminal = Peer::python("terminal.py");
-    terminal.arg(steps.to_string()).arg(binary()).args(["sql", "-d", text(dir)]);
+    terminal.arg(steps.to_string()).arg(binary()).arg("sql").args(source);
     CommandOutput::of(terminal.env("XDG_STATE_HOME", home).env("TERM", "xterm")).succeeds().out
 }
 
@@ -137,12 +139,12 @@ fn at_a_terminal_statements_are_typed_stopped_completed_and_remembered() {
         ["count │ 2000", ""],
         ["influxql=> ", "\\q\n"],
     ]);
-    type_into_shell(&dir, &home, &steps);
+    type_into_shell(["-d", text(&dir)], &home, &steps);
 
     // The next session has this one's history, in which the repeated query is four entries back.
     let recall = format!("{}\n", UP.repeat(4));
     let steps = json!([["run=> ", recall], ["42", [CTRL_C]], ["run=> ", CTRL_D]]);
-    type_into_shell(&dir, &home, &steps);
+    type_into_shell(["-d", text(&dir)], &home, &steps);
 }
 
 #[test]
@@ -178,4 +180,87 @@ fn on_a_pipe_statements_come_without_a_prompt_from_a_folder_or_a_server() {
         };
         assert_eq!(run(["--server", &url]), run(["-d", text(scratch.path())]), "{format}");
     }
+}
+
+/// A server with three rows of an oven, and its URL.
+fn serve_oven(dir: &Path) -> (Server, String) {
+    let server = Server::serve(dir);
+    server.write_lines("oven,line=a temp=180 1\noven,line=a temp=3276.7 2\noven,line=b temp=181 3");
+    let url = format!("http://{}", server.http);
+    (server, url)
+}
+
+fn oven_rows(url: &str) -> String {
+    cli(&["query", "--server", url, "-f", "csv", "SELECT * FROM oven ORDER BY time"]).succeeds().out
+}
+
+#[test]
+fn a_correction_shows_its_effect_and_runs_only_with_yes() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (_server, url) = serve_oven(scratch.path());
+
+    for (statement, effect, outcome) in [
+        ("DELETE FROM oven WHERE temp > 1000", "deletes 1 row from `oven`", "deleted 1 row"),
+        ("UPDATE oven SET line = 'c'", "sets `line` to 'c' in 2 rows of `oven`", "done"),
+        ("alter table oven rename temp to celsius;", "renames `temp` to `celsius`", "done"),
+        ("DELETE FROM oven WHERE time < 2", "deletes 1 row from `oven`", "deleted 1 row"),
+    ] {
+        let before = oven_rows(&url);
+        cli(&["query", "--server", &url, statement]).fails_with(2, &[effect, "--yes"]);
+        assert_eq!(oven_rows(&url), before, "{statement}");
+
+        let output = cli(&["query", "--server", &url, "--yes", statement]).succeeds();
+        assert_eq!(output.out.trim(), outcome);
+        output.stderr_contains(&[effect]);
+        assert_ne!(oven_rows(&url), before, "{statement}");
+    }
+    assert_eq!(oven_rows(&url), "time,line,celsius\n1970-01-01T00:00:00.000000003Z,c,181\n");
+}
+
+#[test]
+fn a_doubtful_correction_changes_nothing() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (server, url) = serve_oven(scratch.path());
+    let before = oven_rows(&url);
+
+    for (statement, code, complaint) in [
+        ("DELETE FROM oven WHERE lnie != 'a'", 1, "no tag `lnie`"),
+        ("DELETE FROM oven WHERE time < now() - interval '1 day'", 1, "InfluxQL"),
+        ("DELETE FROM oven WHERE temp > 1000; DROP DATABASE tidewire", 2, "one statement"),
+        ("DELETE FROM ovne WHERE temp > 1000", 1, "no table `ovne`"),
+        ("DELETE FROM autogen.oven", 2, "--db"),
+        ("ALTER TABLE oven ALTER temp TYPE integer", 1, "3276.7"),
+    ] {
+        cli(&["query", "--server", &url, "--yes", statement]).fails_with(code, &[complaint]);
+    }
+    cli(&["query", "--server", &url, "--yes", "--db", "other", "DELETE FROM oven"])
+        .fails_with(1, &["other"]);
+    cli(&["query", "-d", text(scratch.path()), "DELETE FROM oven"]).fails_with(1, &["--server"]);
+    for method in ["GET", "POST"] {
+        let request = format!("{method} /query?dry_run=true&q=DROP+MEASUREMENT+oven");
+        let (_, body) = server.call(&request, &[], "");
+        assert!(body.contains("no dry run"), "{body}");
+    }
+
+    assert_eq!(oven_rows(&url), before);
+}
+
+#[test]
+fn at_a_terminal_a_correction_asks_first() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (_server, url) = serve_oven(&scratch.path().join("run"));
+
+    let steps = json!([
+        ["=> ", "DELETE FROM oven;\n"],
+        ["deletes 3 rows", ""],
+        ["[y/N] ", "\n"],
+        ["nothing was changed", ""],
+        ["=> ", "DELETE FROM oven WHERE line = 'a';\n"],
+        ["[y/N] ", "y\n"],
+        ["deleted 2 rows", ""],
+        ["=> ", CTRL_D],
+    ]);
+    type_into_shell(["--server", &url], &scratch.path().join("home"), &steps);
+
+    assert_eq!(oven_rows(&url).lines().count(), 2);
 }

@@ -162,7 +162,8 @@ pub(crate) fn quote_hint(sql: &str, topics: &[String]) -> Option<String> {
 /// Says where the statements go that a server does accept.
 fn change_hint(verb: &str) -> &'static str {
     if ["DELETE", "UPDATE", "ALTER"].iter().any(|known| verb.starts_with(known)) {
-        return "\n  hint: to correct history, send the statement to a server with POST /query";
+        return "\n  hint: to correct history, send the statement to a server with POST /query, as \
+                `tidewire query --server URL` does";
     }
     ""
 }

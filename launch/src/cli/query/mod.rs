@@ -4,6 +4,7 @@
 //!
 //! If a part of the recording is damaged, the command prints what it can read, and then fails.
 
+mod correct;
 pub mod sql;
 pub mod stream;
 
@@ -17,6 +18,7 @@ use signal_hook::iterator::Signals;
 use tidewire_edge::base::Usage;
 use tidewire_query::{Engine, QueryError, ReadScope, Table};
 
+use self::correct::CorrectionOptions;
 use self::sql::show;
 use self::sql::source::{self, QuerySource, SourceArgs};
 use crate::cli::recording::file_options::FileOptions;
@@ -26,7 +28,8 @@ use crate::cli::recording::file_options::FileOptions;
                   tidewire query -d run1 \"SELECT time, celsius FROM temperature\n    WHERE point = 'plant/pump1' ORDER BY time\"\n  \
                   tidewire query -d run1 --format csv 'SELECT * FROM \"plant/imu\"' > imu.csv\n  \
                   tidewire query -d run1 'SHOW TABLES'\n  \
-                  tidewire query -d run1 --influxql 'SELECT mean(celsius) FROM temperature\n    GROUP BY time(1m), point'\n\n\
+                  tidewire query -d run1 --influxql 'SELECT mean(celsius) FROM temperature\n    GROUP BY time(1m), point'\n  \
+                  tidewire query --server http://127.0.0.1:8080 'DELETE FROM oven\n    WHERE celsius > 1000'\n\n\
                   In SQL each topic is a table with the columns time, point and the fields of its type. Data written as line \
                   protocol or over HTTP is in tables with time, tags and fields. Put names with anything but lower-case \
                   letters, digits and _ in double quotes.\n\
@@ -47,6 +50,12 @@ pub struct Args {
     /// Format of the result
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
+    /// Run DELETE, UPDATE and ALTER TABLE on a server without asking
+    #[arg(short, long, conflicts_with = "dir")]
+    pub yes: bool,
+    /// Database of the table that such a statement changes [default: tidewire]
+    #[arg(long, value_name = "NAME", conflicts_with = "dir", requires = "sql")]
+    pub db: Option<String>,
     #[command(flatten)]
     pub file_options: FileOptions,
 }
@@ -81,6 +90,22 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let statement = read_statement(argument)?;
 
     let source = args.source_args.open(&args.file_options, json)?;
+    if let QuerySource::Server(client) = &source
+        && correct::is_correction(&statement)
+    {
+        let options = CorrectionOptions {
+            is_agreed: args.yes,
+            database: args.db.as_deref(),
+            is_json: format == tidewire_query::Format::Json,
+        };
+        return correct::run(client, &statement, options);
+    }
+    if args.db.is_some() {
+        let message =
+            "--db is for DELETE, UPDATE and ALTER TABLE: in a query, write \"DATABASE.TABLE\"";
+        return Err(Usage(message.into()).into());
+    }
+
     let mut out = BufWriter::new(io::stdout().lock());
     let written = match &source {
         QuerySource::Server(client) => {
@@ -107,6 +132,7 @@ fn open_shell(args: &Args, json: bool) -> anyhow::Result<()> {
     if io::stdin().is_terminal() && io::stdout().is_terminal() {
         let shell_args = sql::Args {
             source_args: args.source_args.clone(),
+            yes: args.yes,
             file_options: args.file_options.clone(),
             format: args.format,
         };

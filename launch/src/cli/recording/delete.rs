@@ -21,8 +21,7 @@ use tidewire_tiers::TIERS;
 
 use crate::recording::WHOLE_RECORDING;
 
-const CLUSTER_REMEDY: &str =
-    "send the statement to one of its recorders: DELETE FROM … WHERE …, over HTTP";
+const CLUSTER_REMEDY: &str = "send the statement to one of its recorders: tidewire query --server URL 'DELETE FROM … WHERE …'";
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -157,7 +156,8 @@ fn open(dir: &Path) -> anyhow::Result<Store> {
     let store = Store::open_tiered(dir, StoreOptions::default(), TIERS);
     if matches!(store, Err(StoreError::Locked { .. })) {
         return store.remedy(
-            "if it is `tidewire serve`, send it the statement: DELETE FROM … WHERE …, over HTTP",
+            "if it is `tidewire serve`, send it the statement: tidewire query --server URL \
+             'DELETE FROM … WHERE …'",
         );
     }
     Ok(store?)

@@ -3,8 +3,9 @@
 use std::io::{self, Read};
 
 use tidewire_proxy::is_loopback;
-use ureq::BodyReader;
 use ureq::http::header::{ACCEPT_ENCODING, CONTENT_TYPE};
+use ureq::http::{Response, StatusCode};
+use ureq::{Body, BodyReader};
 
 use super::Client;
 use super::transport::{notes_header, parse_host, read_reply};
@@ -79,10 +80,43 @@ impl Client {
         if !self.wants_compressed_results() {
             request = request.header(ACCEPT_ENCODING, "identity");
         }
-        let response =
-            request.send_form([("q", query)]).map_err(|error| self.no_response(&error))?;
+        self.influxql_result(request.send_form([("q", query)]))
+    }
+
+    /// Asks what a statement would change, with a result like that of [`Self::influxql`].
+    ///
+    /// # Errors
+    /// The server rejects the request, or is unavailable.
+    #[doc(hidden)]
+    pub fn dry_run(
+        &self,
+        statement: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<QueryResult, ClientError> {
+        // IMPORTANT: an earlier release ignores `dry_run`. It changes nothing only because this is
+        // a GET request.
+        let request = self
+            .authorized(self.agent.get(self.url("/query")))
+            .query_pairs(parameters.iter().copied())
+            .query_pairs([("q", statement), ("dry_run", "true")]);
+        match request.call() {
+            Ok(response) if response.status() == StatusCode::METHOD_NOT_ALLOWED => {
+                let reason = "the server cannot say what the statement would change: upgrade it, \
+                              or send the statement with POST /query";
+                Err(ClientError::Refused(reason.to_owned()))
+            }
+            response => self.influxql_result(response),
+        }
+    }
+
+    fn influxql_result(
+        &self,
+        response: Result<Response<Body>, ureq::Error>,
+    ) -> Result<QueryResult, ClientError> {
+        let response = response.map_err(|error| self.no_response(&error))?;
         if response.status().is_success() {
-            return Ok(QueryResult { notes: None, body: response.into_body().into_reader() });
+            let notes = notes_header(&response);
+            return Ok(QueryResult { notes, body: response.into_body().into_reader() });
         }
 
         let reply = read_reply(response).map_err(|error| self.no_response(&error))?;

@@ -6,6 +6,7 @@
 use tidewire_influxql::statement::Statement;
 use tidewire_influxql::{Options, QueryError};
 use tidewire_store::StoreError;
+use tidewire_store::correction::Correction;
 use tidewire_store::deletion::Deletion;
 
 use super::correct::Corrector;
@@ -92,6 +93,24 @@ impl Removed {
     }
 }
 
+/// How a statement changes rows.
+pub(super) enum RowChange {
+    Correction(Correction),
+    Deletion {
+        deletion: Deletion,
+        has_rollups: bool,
+    },
+    /// This is an `ALTER TABLE` that changes no rows.
+    Nothing,
+}
+
+/// A statement that has been checked against the tables.
+pub(super) struct PlannedChange {
+    pub change: RowChange,
+    /// With several groups, this recorder has only some of the rows.
+    pub has_all_rows: bool,
+}
+
 /// Returns what a `DELETE` has removed, if this recorder can count it.
 fn change_rows(
     open: &OpenStore,
@@ -102,24 +121,45 @@ fn change_rows(
     options: &Options,
 ) -> Result<Option<Removed>, QueryError> {
     let store = &*open.store;
+    let planned = plan_change(open, names, statement, database, policy, options)?;
+    let is_counted = matches!(statement, Statement::Delete(_)) && planned.has_all_rows;
+    match planned.change {
+        RowChange::Correction(correction) => {
+            let removed = if is_counted { correction.dry_run(&store.tables()).ok() } else { None };
+            store.correct(&correction).map_err(write_error)?;
+            Ok(removed.map(|removed| Removed {
+                rows: removed.rows,
+                tests_fields: true,
+                has_rollups: false,
+            }))
+        }
+        RowChange::Deletion { deletion, has_rollups } => {
+            // Rows that cannot be read can still be deleted.
+            let count = if is_counted { count_deleted(open, &deletion).ok() } else { None };
+            store.delete_where(&deletion).map_err(write_error)?;
+            Ok(count.map(|rows| Removed { rows, tests_fields: false, has_rollups }))
+        }
+        RowChange::Nothing => Ok(None),
+    }
+}
+
+/// The plan keeps no snapshot, which would keep the old files on the disk.
+pub(super) fn plan_change(
+    open: &OpenStore,
+    names: &StoredNames<'_>,
+    statement: &Statement,
+    database: &str,
+    policy: Option<&str>,
+    options: &Options,
+) -> Result<PlannedChange, QueryError> {
     let catalog = names.synced_catalog(database).map_err(read_error)?;
-    // With several groups, this recorder has only some of the rows.
-    let is_counted = matches!(statement, Statement::Delete(_)) && catalog.session().is_none();
+    let has_all_rows = catalog.session().is_none();
     let corrector = Corrector { catalog: &catalog, database, policy, now: options.now };
     if let Some(correction) = corrector.correction(statement)? {
-        // The snapshot would keep the old files on the disk.
-        drop(catalog);
-        let removed = if is_counted { correction.dry_run(&store.tables()).ok() } else { None };
-        store.correct(&correction).map_err(write_error)?;
-        return Ok(removed.map(|removed| Removed {
-            rows: removed.rows,
-            tests_fields: true,
-            has_rollups: false,
-        }));
+        return Ok(PlannedChange { change: RowChange::Correction(correction), has_all_rows });
     }
     let (Statement::Delete(delete) | Statement::DropSeries(delete)) = statement else {
-        // This is an `ALTER TABLE` that changes no rows.
-        return Ok(None);
+        return Ok(PlannedChange { change: RowChange::Nothing, has_all_rows });
     };
 
     let has_rollups = catalog.has_rollups();
@@ -129,15 +169,12 @@ fn change_rows(
     } else {
         delete.from.iter().map(|from| names.deletion_target(database, policy, Some(from))).collect()
     };
-    let deletion = Deletion { targets, now: store.now(), ..deletion };
-    // Rows that cannot be read can still be deleted.
-    let count = if is_counted { count_deleted(open, &deletion).ok() } else { None };
-    store.delete_where(&deletion).map_err(write_error)?;
-    Ok(count.map(|rows| Removed { rows, tests_fields: false, has_rollups }))
+    let deletion = Deletion { targets, now: open.store.now(), ..deletion };
+    Ok(PlannedChange { change: RowChange::Deletion { deletion, has_rollups }, has_all_rows })
 }
 
 /// The rows and samples that a deletion would remove now, without the windows of rollups.
-fn count_deleted(open: &OpenStore, deletion: &Deletion) -> Result<u64, StoreError> {
+pub(super) fn count_deleted(open: &OpenStore, deletion: &Deletion) -> Result<u64, StoreError> {
     open.store.sync()?;
     let snapshot = open.pool.snapshot(&ReadScope::all())?;
     deletion.count_all(&snapshot)

@@ -41,6 +41,7 @@ mod correct;
 mod database;
 mod deletion;
 mod describe;
+mod dry_run;
 mod errors;
 mod policies;
 mod query;
@@ -132,6 +133,21 @@ impl Influx {
         stop: &Stop<'_>,
     ) -> Result<QueryResult, QueryError> {
         Ok(self.run_past_damage(statement, database, options, scope, stop)?.with_all_warnings())
+    }
+
+    /// Says what a `DELETE`, `UPDATE` or `ALTER TABLE` would do, and changes nothing.
+    ///
+    /// # Errors
+    /// The statement would be refused, or is of another kind.
+    #[doc(hidden)]
+    pub fn dry_run(
+        &self,
+        statement: &Statement,
+        database: Option<&str>,
+        options: &Options,
+        scope: &ReadScope,
+    ) -> Result<String, QueryError> {
+        dry_run::effect(&self.open, statement, database.unwrap_or(DATABASE), scope, options)
     }
 
     /// Works like [`Influx::run_for`], but keeps the warnings about missing data apart.

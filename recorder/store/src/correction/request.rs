@@ -84,6 +84,13 @@ impl Correction {
         matches!(&self.action, Action::DeleteRows(rows) if *rows.times.start() < time)
     }
 
+    /// If this sets a tag, the deletion of the same rows, whose dry run counts them.
+    #[doc(hidden)]
+    pub fn deletion_of_retagged_rows(&self) -> Option<Self> {
+        let Action::SetTag { rows, .. } = &self.action else { return None };
+        Some(Self { tables: self.tables.clone(), action: Action::DeleteRows(rows.clone()) })
+    }
+
     pub(crate) fn tables(&self) -> impl Iterator<Item = TableName> {
         self.tables.iter().cloned().map(TableName::from)
     }

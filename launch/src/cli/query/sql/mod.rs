@@ -38,6 +38,7 @@ const MAX_HISTORY_ENTRIES: usize = 10_000;
                   echo 'SHOW TABLES; SELECT count(*) FROM vibration;' | tidewire sql -d run1\n\n\
                   Statements end with a semicolon and may take several lines. \\? lists the commands, which are named as in \
                   psql: \\d, \\x, \\timing, \\watch, \\q. Tab completes names, Ctrl-C stops a statement.\n\
+                  On a server, DELETE, UPDATE and ALTER TABLE show what will change, and ask.\n\
                   On a pipe there is no prompt, and the exit code is 1 if a statement failed.")]
 pub struct Args {
     #[command(flatten)]
@@ -45,6 +46,9 @@ pub struct Args {
     /// Format of results
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
+    /// Run DELETE, UPDATE and ALTER TABLE on a server without asking
+    #[arg(short, long, conflicts_with = "dir")]
+    pub yes: bool,
     #[command(flatten)]
     pub file_options: FileOptions,
 }
@@ -58,7 +62,8 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
 
     let max_rows = is_interactive.then_some(MAX_TERMINAL_ROWS);
-    let mut shell = Shell::new(source, args.format.resolve(json), max_rows)?;
+    let format = args.format.resolve(json);
+    let mut shell = Shell::new(source, format, max_rows, args.yes)?;
     if is_interactive {
         shell.survive_ctrl_c()?;
         interact(&mut shell, &args.source_args.name())

@@ -16,6 +16,7 @@ use super::command::{self, ShellCommand};
 use super::show;
 use super::source::{self, QuerySource};
 use super::split::{ShellInput, split, unclosed_start};
+use crate::cli::query::correct::{self, CorrectionOptions};
 
 pub struct Shell {
     /// Lets the shell wait for a result and for Ctrl-C at once.
@@ -24,6 +25,8 @@ pub struct Shell {
     format: Format,
     /// A table shows at most this many rows.
     max_rows: Option<usize>,
+    /// Whether corrections run without a question.
+    are_corrections_agreed: bool,
     /// The input that is no complete statement yet.
     pending: String,
     is_influxql: bool,
@@ -42,12 +45,18 @@ struct LatestStatement {
 }
 
 impl Shell {
-    pub fn new(source: QuerySource, format: Format, max_rows: Option<usize>) -> io::Result<Self> {
+    pub fn new(
+        source: QuerySource,
+        format: Format,
+        max_rows: Option<usize>,
+        are_corrections_agreed: bool,
+    ) -> io::Result<Self> {
         Ok(Self {
             runtime: tokio::runtime::Builder::new_current_thread().enable_all().build()?,
             source,
             format,
             max_rows,
+            are_corrections_agreed,
             pending: String::new(),
             is_influxql: false,
             is_expanded: false,
@@ -123,7 +132,18 @@ impl Shell {
     }
 
     fn run_statement(&mut self, text: String) {
-        let result = match self.query_and_print(&text, self.is_influxql) {
+        let outcome = match &self.source {
+            QuerySource::Server(client) if correct::is_correction(&text) => {
+                let options = CorrectionOptions {
+                    is_agreed: self.are_corrections_agreed,
+                    database: None,
+                    is_json: self.format == Format::Json,
+                };
+                correct::run(client, &text, options).map(|()| None)
+            }
+            _ => self.query_and_print(&text, self.is_influxql),
+        };
+        let result = match outcome {
             Ok(result) => result,
             Err(error) => {
                 self.report_error(&error);

@@ -59,6 +59,14 @@ impl Corrector<'_> {
         }
     }
 
+    /// Fails if a name is that of no table or topic. A regular expression may match nothing.
+    pub fn require_table(&self, table: &Measurement) -> Result<(), QueryError> {
+        match table.which {
+            Which::Name(_) => self.target(table)?.require_existing(),
+            Which::Pattern(_) => Ok(()),
+        }
+    }
+
     /// A regular expression has no target, so a `DELETE` from one never becomes a correction.
     fn target(&self, table: &Measurement) -> Result<CorrectionTarget, QueryError> {
         let Which::Name(name) = &table.which else { return Ok(CorrectionTarget::default()) };

@@ -53,6 +53,7 @@ pub struct QueryBody {
         ("chunk_size" = Option<u32>, Query, description = "Rows per document."),
         ("partial" = Option<bool>, Query, description = "Leave out damaged data and unavailable groups of the cluster, and name them in `messages`."),
         ("pretty" = Option<bool>, Query, description = "Indent the JSON."),
+        ("dry_run" = Option<bool>, Query, description = "Say in `messages` what a DELETE, UPDATE or ALTER TABLE would do, and change nothing."),
     ),
     responses(
         (status = 200, description = "A result or an error for each statement.", content_type = "application/json"),
@@ -99,12 +100,17 @@ async fn execute(
         add_body_parameters(&mut parameters, &media_type, &body)?;
     }
 
+    // Another spelling of `true` must not let the statement run.
+    let is_dry_run = parameters.get("dry_run").is_some_and(|value| value != "false");
     let mut statements = Vec::new();
     for statement in parse_statements(&parameters)? {
-        if is_read_only {
+        if is_read_only && !is_dry_run {
             require_read_only(statement.effect())?;
         }
-        let action = authorize(&context, &caller, statement.effect())?;
+        let mut action = authorize(&context, &caller, statement.effect())?;
+        if is_dry_run && statement.is_change() {
+            action = StatementAction::DryRun;
+        }
         statements.push((statement, action));
     }
     let output = OutputOptions::new(&parameters, accepts_gzip)?;
@@ -146,6 +152,8 @@ enum StatementAction {
     Run,
     /// It would change nothing, so it gets an empty result without running.
     Skip,
+    /// Its result only says what it would change.
+    DryRun,
 }
 
 /// The blocking part of a request.
@@ -167,6 +175,7 @@ impl InfluxQlJob {
             let result = match action {
                 StatementAction::Run => self.run_statement(statement, &mut budget, allowance),
                 StatementAction::Skip => Ok(QueryResult::default()),
+                StatementAction::DryRun => self.dry_run(statement, &budget.options()),
             };
             let wants_more = sink(result);
             if !wants_more {
@@ -177,6 +186,14 @@ impl InfluxQlJob {
                 budget = ResponseBudget::new(&self.context.options);
             }
         }
+    }
+
+    fn dry_run(&self, statement: &Statement, options: &Options) -> Result<QueryResult, QueryError> {
+        let database = self.database.as_deref();
+        let effect = self.context.influx.dry_run(statement, database, options, &self.scope)?;
+        let mut result = QueryResult::default();
+        result.warnings.push(effect);
+        Ok(result)
     }
 
     fn run_statement(
