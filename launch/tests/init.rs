@@ -94,6 +94,26 @@ fn the_launch_file_of_a_plant_runs() {
 }
 
 #[test]
+fn a_plant_has_alert_rules_and_keeps_those_of_its_user() {
+    let dir = tempfile::tempdir().unwrap();
+    let rules = dir.path().join("line1-alerts.yaml");
+    let init = ["init", "plant", "-o", "line1.yaml", "--force"];
+
+    exits_with(0, &run(dir.path(), &init));
+    exits_with(0, &run(dir.path(), &["check", "line1.yaml", "broker:=mqtt://127.0.0.1/plant/#"]));
+
+    std::fs::write(&rules, "alerts: {mine: {qurey: x}}").unwrap();
+    exits_with(0, &run(dir.path(), &init));
+    let stderr = exits_with(1, &run(dir.path(), &["check", "line1.yaml"]));
+    assert!(stderr.contains("qurey"), "{stderr}");
+
+    // A printed launch file needs no other file.
+    let printed = run(dir.path(), &["init", "plant", "-o", "-"]);
+    std::fs::write(dir.path().join("printed.yaml"), &printed.stdout).unwrap();
+    exits_with(0, &run(dir.path(), &["check", "printed.yaml"]));
+}
+
+#[test]
 fn the_two_launch_files_of_a_fleet_are_valid_and_written_together() {
     let dir = tempfile::tempdir().unwrap();
     let init = ["init", "fleet", "-o", "farm.yaml", "--json"];

@@ -1,11 +1,12 @@
 //! `tidewire init fleet`: one launch file for all robots, and one for their office with its alerts.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::json;
 use tidewire_edge::base::output;
 use tidewire_edge::base::output::plain;
 
+use super::companions::{file_of, with_alerts_file};
 use super::{Args, refuse_csv_options, refuse_existing, up_command, write};
 
 pub const NAME: &str = "fleet";
@@ -26,9 +27,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         refuse_existing(&robot_file)?;
         refuse_existing(&alerts_file)?;
     }
-    let alerts_name = alerts_file.file_name().unwrap_or_default().to_string_lossy();
-    let alerts_path = json!(format!("${{launch_dir}}/{alerts_name}")).to_string();
-    let office = OFFICE.replace(r#""${launch_dir}/fleet-alerts.yaml""#, &alerts_path);
+    let office = with_alerts_file(OFFICE, NAME, &alerts_file);
     write(&office_file, &office, args.force)?;
     write(&alerts_file, ALERTS, args.force)?;
     write(&robot_file, ROBOT, args.force)?;
@@ -53,11 +52,4 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     output::say("For robots on other machines, give the office listen:=ADDRESS:7447,");
     output::say("and each robot its credential: tidewire fleet issue robot1");
     Ok(())
-}
-
-/// `farm.yaml` gives `farm-office.yaml`.
-fn file_of(base: &Path, role: &str) -> PathBuf {
-    let mut name = base.file_stem().unwrap_or(NAME.as_ref()).to_owned();
-    name.push(format!("-{role}.yaml"));
-    base.with_file_name(name)
 }

@@ -3,9 +3,11 @@
 //! The argument is the name of an embedded template, `fleet` for a pair of them, or a file with a
 //! table. For a table, [`csv`] generates a launch file that plays it.
 
+mod companions;
 mod csv;
 mod extract;
 mod fleet;
+mod plant;
 
 use std::fs::File;
 use std::io::{ErrorKind, Write};
@@ -21,7 +23,7 @@ use crate::kinds::csv::CsvFormat;
 
 /// The name and the text of each template.
 const TEMPLATES: [(&str, &str); 2] =
-    [("robot", include_str!("robot.yaml")), ("plant", include_str!("plant.yaml"))];
+    [("robot", include_str!("robot.yaml")), (plant::NAME, plant::TEMPLATE)];
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire init robot\n  tidewire init plant -o line1.yaml\n  \
@@ -61,11 +63,18 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         }
         None => (launch_file_for_table(args, &file)?, "--for 0 --keep-dashboard"),
     };
+    let is_plant = args.source.as_os_str() == plant::NAME;
     if is_printed {
+        let text = if is_plant { plant::without_alerts() } else { text };
         // Standard output exists already, so it has to be opened as a file that is replaced.
         return write(&file, &text, true);
     }
-    write(&file, &text, args.force)?;
+    let mut alerts_file = None;
+    if is_plant {
+        alerts_file = Some(plant::write_with_alerts(&file, args.force)?);
+    } else {
+        write(&file, &text, args.force)?;
+    }
 
     let shown = file.display().to_string();
     let next = up_command(&file, up_options);
@@ -74,6 +83,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     output::say(&format!("wrote {}. Run it, and open the link that it prints:", plain(&shown)));
     output::say(&format!("  {}", plain(&next)));
+    if let Some(alerts_file) = alerts_file {
+        output::say(&format!("Its alert rules are in {}.", plain(&alerts_file.to_string_lossy())));
+        output::say("For your own machines, add: sim:=false 'broker:=mqtt://HOST/TOPIC/#'");
+    }
     Ok(())
 }
 

@@ -1,8 +1,9 @@
-# Records the sensors of a plant, and watches them for anomalies.
-# Set an argument on the command line: sim:=false port:=8080
+# Records the sensors of a plant, watches them for anomalies, and raises alerts.
+# Set arguments on the command line: sim:=false 'broker:=mqtt://localhost/plant/#'
 version: 1
 
 args:
+  broker: {default: none, help: "MQTT broker and topics: mqtt://HOST/FILTER"}
   domain: {default: 10, help: "DDS domain"}
   interface: {default: lo, help: "network interface; lo: this machine only"}
   port: {default: 0, help: "port of the dashboard; 0: a free one"}
@@ -18,13 +19,20 @@ nodes:
     kind: record
     params:
       http: "127.0.0.1:${port}"
+      alerts: "${launch_dir}/plant-alerts.yaml"
+      # dir: "${launch_dir}/recording"   # without it, each run has its own
       # keep: 30d
 
   # Learns what is normal as it runs; it needs no training.
-  detector:
-    kind: detect
-    needs: recorder
-    params: {topics: [current, temperature]}
+  detector: {kind: detect, needs: recorder, params: {topics: "*"}}
+
+  broker:
+    kind: ingress
+    if: "${broker} != none"
+    needs: [recorder, detector]
+    params:
+      listen: ["${broker}"]   # or line protocol: line+udp://127.0.0.1:8089
+      # pattern: ["plant/{point}/{table}"]
 
   # They stand in for your machines. The second one develops a fault.
   pump1:
@@ -37,6 +45,3 @@ nodes:
     if: "${sim}"
     needs: [recorder, detector]
     params: {seed: 2, faults: {kinds: [stuck_current], first_s: 15}}
-
-  # Your sensors can send InfluxDB line protocol; each measurement is a topic:
-  # sensors: {kind: ingress, params: {listen: "line+udp://127.0.0.1:8089"}}
