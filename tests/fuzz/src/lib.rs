@@ -10,6 +10,7 @@
 //! tidewire_fuzz::smoke(idl, 1, 10);
 //! ```
 
+mod alerts;
 mod archives;
 mod block;
 mod cdr;
@@ -17,6 +18,7 @@ mod checkpoint;
 mod cluster;
 mod csv;
 mod files;
+mod filter;
 mod fixtures;
 mod flux;
 mod formats;
@@ -132,6 +134,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "sql", run: sql::plan, seeds: sql::seeds, words: sql::WORDS },
     Target { name: "sql_parameters", run: sql::bind, seeds: sql::values, words: sql::WORDS },
     Target { name: "rules", run: rules::run, seeds: rules::seeds, words: rules::WORDS },
+    Target { name: "alerts", run: alerts::run, seeds: alerts::seeds, words: alerts::WORDS },
+    Target { name: "filter", run: filter::run, seeds: filter::seeds, words: filter::WORDS },
     Target { name: "model", run: model::round_trip, seeds: model::seeds, words: model::WORDS },
     Target { name: "model_scores", run: model::score, seeds: model::seeds, words: model::WORDS },
     Target {

@@ -175,6 +175,16 @@ fn rules_are_applied_or_refused() {
 }
 
 #[test]
+fn alert_rules_are_read_or_refused() {
+    run("alerts", 2_000);
+}
+
+#[test]
+fn content_filters_are_evaluated_or_refused() {
+    run("filter", 10_000);
+}
+
+#[test]
 fn model_files_come_back_or_are_refused() {
     run("model", 500);
 }
