@@ -197,18 +197,6 @@ pub(crate) fn whole_lines(command: &mut Command) -> &mut Command {
     if has_width { command } else { command.env("COLUMNS", "10000") }
 }
 
-/// The sample data sets, if this machine has them.
-pub fn data(folder: &str) -> Option<PathBuf> {
-    let base = std::env::var_os("TIDEWIRE_DATA")
-        .map_or_else(|| root().join("../shared/data"), PathBuf::from);
-    let path = base.join(folder);
-    if !path.is_dir() {
-        tidewire_skip::skip!("{} is not on this machine (set TIDEWIRE_DATA)", path.display());
-        return None;
-    }
-    Some(path)
-}
-
 /// A path as a command-line argument.
 ///
 /// # Panics

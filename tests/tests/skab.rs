@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use tidewire_tests::{Child, data, query, text, tidewire};
+use tidewire_tests::{Child, query, text, tidewire};
 
 /// The file of the experiment, within the data set.
 const EXPERIMENT: &str = "valve1/0.csv";
@@ -45,7 +45,7 @@ fn assert_nothing_is_lost(report: &Value, rows: u64) {
 
 #[test]
 fn a_fault_of_a_real_test_bed_is_noticed_and_shown_beside_its_sensors() {
-    let Some(skab) = data("skab") else { return };
+    let Some(skab) = tidewire_skip::public_data("skab") else { return };
     let csv = std::fs::read_to_string(skab.join(EXPERIMENT)).unwrap();
     // The first line is the header.
     let rows = csv.lines().filter(|line| !line.trim().is_empty()).count() as u64 - 1;

@@ -36,19 +36,6 @@ fn fit(kind: Kind, set: &TrainingSet, options: &FitOptions) -> Model {
     Model::train(model_spec(kind, &window()), set, options, &mut |_| {}).unwrap()
 }
 
-/// Returns the folder of the data set, or reports the test as skipped.
-fn skab_dir() -> Option<PathBuf> {
-    let root = std::env::var_os("TIDEWIRE_DATA")
-        .map(PathBuf::from)
-        .unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data"));
-    let skab = root.join("skab");
-    if skab.is_dir() {
-        return Some(skab);
-    }
-    tidewire_skip::skip!("no {} (set TIDEWIRE_DATA)", skab.display());
-    None
-}
-
 /// Returns a row for each second, and whether it is labelled faulty. The columns are the time, the
 /// eight sensors and, in an experiment, the label.
 fn read_csv(path: &Path) -> (Vec<Row>, Vec<bool>) {
@@ -186,7 +173,7 @@ fn judge(skab: &Path, kind: Kind, series: Option<&str>) -> Quality {
 
 #[test]
 fn faults_of_a_water_circuit_are_distinguished_from_normal_running() {
-    let Some(skab) = skab_dir() else { return };
+    let Some(skab) = tidewire_skip::public_data("skab") else { return };
     for kind in [Kind::Pca, Kind::Autoencoder] {
         let new = judge(&skab, kind, None);
         assert!(new.mean_auc > 0.7, "{kind}: {new:?}");
@@ -232,7 +219,7 @@ fn shuffle_values(healthy: &[Row]) -> Vec<Row> {
 
 #[test]
 fn the_same_machine_on_another_day_is_a_better_start_than_noise() {
-    let Some(skab) = skab_dir() else { return };
+    let Some(skab) = tidewire_skip::public_data("skab") else { return };
     let trained =
         |rows: &[Row]| fit(Kind::Autoencoder, &set_of_series("before", rows), &fit_options());
     let (healthy, _) = read_csv(&skab.join("anomaly-free/anomaly-free.csv"));

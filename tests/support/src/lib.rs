@@ -53,6 +53,18 @@ pub fn skip_without_package(package: &str) {
     skip!("this system has no package {package}");
 }
 
+/// The folder of a public data set, below the one that `TIDEWIRE_DATA` names. Without it, the test is
+/// skipped.
+#[track_caller]
+pub fn public_data(name: &str) -> Option<PathBuf> {
+    let folder = std::env::var_os("TIDEWIRE_DATA").map(|root| PathBuf::from(root).join(name));
+    let folder = folder.filter(|folder| folder.is_dir());
+    if folder.is_none() {
+        skip!("TIDEWIRE_DATA does not name a folder that has {name}/");
+    }
+    folder
+}
+
 /// The Python environment in which `deploy/setup.sh test` installs what tests need.
 pub fn venv() -> PathBuf {
     let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default());
