@@ -11,7 +11,7 @@ FEATURES := $(if $(filter no,$(CYCLONE)),--no-default-features)
 # Build scripts run the IDL compiler, which would otherwise be optimised for them.
 CLIPPY := cargo clippy --locked --profile demo --all-targets --config profile.demo.package.tidewire-idl.opt-level=0
 
-.PHONY: help demo build edge package wheel release-check test test-edge fuzz oracle differential power-cuts soak day lint advisories manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
+.PHONY: help demo build edge package wheel release release-check test test-edge fuzz oracle differential power-cuts soak day lint advisories manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
 
 help: ## show this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -77,8 +77,8 @@ lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences,
 advisories: setup-lint ## check the dependencies against RustSec's security advisories
 	cargo deny --locked check advisories
 
-manual: setup-manual ## build the manual as a website with search
-	mdbook build docs --dest-dir "$(CARGO_TARGET_DIR)/manual"
+manual: setup-manual ## build the manual and the contributors' book as websites with search
+	deploy/manual.sh "$(CARGO_TARGET_DIR)/manual"
 
 fmt: ## format the code
 	cargo fmt --all
@@ -106,6 +106,9 @@ package: build ## pack the binary, man pages, completions, launch files and a sy
 
 wheel: setup-build setup-wheel ## build the Python package, with the command in it, into packages/
 	@deploy/wheel.sh build packages $(FEATURES)
+
+release: setup-build setup-wheel ## build all that users download into release/, with checksums (MACHINES=aarch64: for that one only)
+	@deploy/release.sh release $(MACHINES)
 
 setup-build:
 	@deploy/setup.sh build

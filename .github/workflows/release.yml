@@ -32,22 +32,17 @@ jobs:
       - name: Build against glibc 2.28
         run: |
           rustup toolchain install 1.95 --profile minimal
-          deploy/setup.sh wheel
-          for package in tidewire-edge tidewire; do
-            deploy/portable.sh "$MACHINE" cargo build --locked --profile demo -p $package
-            deploy/package.sh "$CARGO_TARGET_DIR/$MACHINE-unknown-linux-gnu/demo/$package" packages
-          done
-          deploy/portable.sh "$MACHINE" deploy/wheel.sh build packages --compatibility manylinux_2_28
-      - name: Build the image of tidewire-edge
+          make release MACHINES="$MACHINE"
+          rm release/SHA256SUMS # the job `publish` writes one for both machines
+      - name: Both images run
         run: |
-          docker build -f deploy/Containerfile.edge -t tidewire-edge packages
           docker run --rm tidewire-edge record -d /data/recording --for 2s
-          docker save tidewire-edge | gzip >"packages/tidewire-edge-image-$MACHINE.tar.gz"
+          docker run --rm tidewire serve --for 2s
       - name: The wheel fits on PyPI
-        run: test "$(stat -c %s packages/tidewire-*.whl)" -lt 100000000
+        run: test "$(stat -c %s release/tidewire-*.whl)" -lt 100000000
       - name: Demo of the archive and the wheel, on glibc 2.28
         run: |
-          docker run --rm --shm-size 1g -v "$PWD/packages":/packages:ro -w /tmp almalinux:8 sh -euc '
+          docker run --rm --shm-size 1g -v "$PWD/release":/packages:ro -w /tmp almalinux:8 sh -euc '
             tar -xzf /packages/tidewire-[0-9]*.tar.gz
             tidewire-*/bin/tidewire demo --for 10s view:=false
             dnf install -y python3.11 python3.11-pip
@@ -55,7 +50,7 @@ jobs:
             uvx --python python3.11 --from /packages/tidewire-*.whl tidewire demo --for 10s view:=false'
       - name: Both .deb files, side by side on Ubuntu 20.04
         run: |
-          docker run --rm --shm-size 1g -v "$PWD/packages":/packages:ro -w /tmp ubuntu:20.04 sh -euc '
+          docker run --rm --shm-size 1g -v "$PWD/release":/packages:ro -w /tmp ubuntu:20.04 sh -euc '
             apt-get update
             DEBIAN_FRONTEND=noninteractive apt-get install -y /packages/*.deb
             tidewire-edge record -d recording --for 2s
@@ -63,7 +58,7 @@ jobs:
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.machine }}
-          path: packages/
+          path: release/
 
   publish:
     if: github.ref_type == 'tag'
@@ -75,14 +70,16 @@ jobs:
       # PyPI's trusted publishing.
       id-token: write
     steps:
+      - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
-          path: packages
+          path: release
           merge-multiple: true
-      - run: mkdir wheels && cp packages/*.whl wheels/
+      - run: deploy/release.sh release checksums
+      - run: mkdir wheels && cp release/*.whl wheels/
       - uses: pypa/gh-action-pypi-publish@release/v1
         with:
           packages-dir: wheels
-      - run: gh release create "$GITHUB_REF_NAME" packages/* --repo "$GITHUB_REPOSITORY" --generate-notes
+      - run: gh release create "$GITHUB_REF_NAME" release/* --repo "$GITHUB_REPOSITORY" --generate-notes
         env:
           GH_TOKEN: ${{ github.token }}
