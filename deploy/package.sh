@@ -55,7 +55,7 @@ complete() { install -d "$(dirname "$usr/share/$2")" && "${run[@]}" completion "
 complete bash "bash-completion/completions/$package"
 complete zsh "zsh/vendor-completions/_$package"
 complete fish "fish/vendor_completions.d/$package.fish"
-install -Dm644 -t "$usr/share/doc/$package" README.md LICENSE-MIT LICENSE-APACHE
+install -Dm644 -t "$usr/share/doc/$package" README.md SECURITY.md LICENSE-MIT LICENSE-APACHE
 for unit in "${units[@]}"; do
   install -Dm644 -t "$usr/lib/systemd/system" "deploy/package/$unit.service"
 done
