@@ -72,6 +72,7 @@ guides! {
     import_export,
     incidents,
     interop,
+    market_alerts,
     monitor,
     mqtt,
     opcua_modbus,
@@ -84,6 +85,7 @@ guides! {
     resources,
     retention,
     robot,
+    robot_alerts,
     ros_in_rerun,
     ros_network,
     rules,
@@ -92,7 +94,7 @@ guides! {
     sql_clients,
     sql_recipes,
     store_and_forward,
-    testing,
+    ticks,
     tiers,
     train,
     upgrade,
@@ -108,6 +110,11 @@ fn the_trial_of_the_fleet_guide_works_as_typed() {
     std::fs::write(&page, guide.replace("```bash\n", "```sh\n")).unwrap();
 
     run_page(page.to_str().unwrap(), &["--until", "## Start the office and the robots"]);
+}
+
+#[test]
+fn the_guide_to_testing_works_as_typed() {
+    run_page("docs/development/testing.md", &[]);
 }
 
 #[test]
