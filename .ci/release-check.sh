@@ -6,7 +6,7 @@
 #                                     [default: all]
 # TIDEWIRE_BINARY names a binary that `container`, `upgrade`, `arm` and `arm_16k` take instead of building one. These variables do
 # the same for the builds of deploy/portable.sh: TIDEWIRE_EDGE_X86_64, TIDEWIRE_EDGE_AARCH64 and TIDEWIRE_AARCH64.
-# docs/guides/testing.md says what each step checks and needs.
+# docs/development/testing.md says what each step checks and needs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 here=$PWD

@@ -22,7 +22,7 @@ fn read(path: &Path) -> String {
 
 /// The pages outside docs/ and every one in it.
 fn pages() -> Vec<PathBuf> {
-    let outside = ["README.md", "CONTRIBUTING.md", "examples/README.md"];
+    let outside = ["README.md", "CONTRIBUTING.md", "SECURITY.md", "examples/README.md"];
     let mut pages = outside.map(|page| root().join(page)).to_vec();
     let mut folders = vec![root().join("docs")];
     while let Some(folder) = folders.pop() {
@@ -239,22 +239,30 @@ fn no_page_links_to_the_unpublished_repository() {
 }
 
 #[test]
-fn every_page_is_in_the_summary() {
+fn every_page_is_in_the_summary_of_its_book() {
     let docs = root().join("docs");
-    let summary = read(&docs.join("SUMMARY.md"));
+    let manual = read(&docs.join("SUMMARY.md"));
+    let contributors = read(&docs.join("development/SUMMARY.md"));
 
     let mut missing = Vec::new();
     for page in pages() {
         let Ok(name) = page.strip_prefix(&docs) else { continue };
         let name = name.to_str().unwrap();
+        let is_listed = match name.strip_prefix("development/") {
+            Some(name) => contributors.contains(&format!("]({name})")),
+            None if name == "architecture.md" || name.starts_with("decisions/") => {
+                contributors.contains(&format!("](../{name})"))
+            }
+            None => manual.contains(&format!("]({name})")),
+        };
         if REDIRECTS.contains(&name) {
             assert_eq!(read(&page).lines().count(), 1, "docs/{name} is only a redirect");
-        } else if name != "SUMMARY.md" && !summary.contains(&format!("]({name})")) {
+        } else if !is_listed && !name.ends_with("SUMMARY.md") {
             missing.push(name.to_owned());
         }
     }
 
-    assert!(missing.is_empty(), "docs/SUMMARY.md lacks {missing:?}");
+    assert!(missing.is_empty(), "no SUMMARY.md lists {missing:?}");
 }
 
 /// Asserts that the output of the first block with this command matches the pattern, and returns

@@ -2,7 +2,7 @@
 //! and what it has learned.
 //!
 //! Each has a file of its own, so that damage to one does not cost the others. The layout is in
-//! `docs/reference/file-formats.md`.
+//! `docs/development/file-formats.md`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};

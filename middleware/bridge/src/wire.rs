@@ -2,7 +2,7 @@
 //!
 //! It puts each sample's CDR on the key `tidewire/SITE/TOPIC`, with a [`Header`] as JSON in the
 //! attachment. `v` guards against a layout that the other side does not know. Bridges use another
-//! protocol among themselves (`docs/reference/file-formats.md`). [`Request`] and [`Position`]
+//! protocol among themselves (`docs/development/file-formats.md`). [`Request`] and [`Position`]
 //! belong to the in-memory bridge of release 0.1, and remain only for programs that name them.
 //!
 //! ```

@@ -146,7 +146,7 @@ fn a_bridge_of_an_older_release_is_notified_that_it_is_too_old() {
     bridge.end();
 }
 
-/// The kinds of two messages between bridges (`docs/reference/file-formats.md`).
+/// The kinds of two messages between bridges (`docs/development/file-formats.md`).
 const HELLO: u8 = 1;
 const WELCOME: u8 = 3;
 

@@ -27,7 +27,7 @@
 //! [`Client::write`] sends lines without a folder, and returns when they are stored.
 //!
 //! Start reading at `client/write.rs`, which sends, and at `buffer/mod.rs`.
-//! docs/reference/file-formats.md describes the folder.
+//! docs/development/file-formats.md describes the folder.
 
 mod buffer;
 mod client;

@@ -6,7 +6,7 @@
 //! old ones.
 //!
 //! [`Store`] writes a recording. [`StoreReader`] reads it, in this process or another, and
-//! [`fn@verify`] checks it. `docs/reference/file-formats.md` has the bytes on disk, and shows why a
+//! [`fn@verify`] checks it. `docs/development/file-formats.md` has the bytes on disk, and shows why a
 //! crash loses nothing that was acknowledged.
 //!
 //! The modules are layers, and each imports only earlier ones: `files`, `base`, `lock`, `journal`,

@@ -1,4 +1,4 @@
-//! Pins the bytes of tiny recordings, as `docs/reference/file-formats.md` draws them. A change here
+//! Pins the bytes of tiny recordings, as `docs/development/file-formats.md` draws them. A change here
 //! is a new format version.
 
 use std::fs;

@@ -9,7 +9,7 @@
 //! 3. [`part`] stores millions of rows in a compressed file, with the codecs of [`stream`].
 //! 4. A [`TableView`] reads runs and files together as one table.
 //!
-//! Threads and file locks belong to the store. `docs/reference/file-formats.md` describes the
+//! Threads and file locks belong to the store. `docs/development/file-formats.md` describes the
 //! bytes.
 //!
 //! # Terms

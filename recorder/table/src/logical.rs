@@ -40,7 +40,7 @@ impl Column {
     }
 
     /// The column that holds the lists of a field as JSON text. `ty` is a JSON array with the type
-    /// of the elements, such as `["float"]`: see `docs/reference/file-formats.md`.
+    /// of the elements, such as `["float"]`: see `docs/development/file-formats.md`.
     pub fn of_lists(field: &str, ty: &str) -> Self {
         Self { name: format!("{field}\0{ty}").into(), kind: Kind::Text }
     }

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! `delta` is the time since the previous knot, or since the start of the window. All durations are
-//! in nanoseconds. `docs/reference/file-formats.md` describes the format for users.
+//! in nanoseconds. `docs/development/file-formats.md` describes the format for users.
 
 use serde_json::{Value as Json, json};
 use tidewire_influxql::Value;

@@ -1,7 +1,7 @@
 //! Fuzzes the scan of a *segment*, one file of the recorder's journal (its write-ahead log).
 //!
 //! A segment is a header and records. A record is a length, a checksum and a body.
-//! `docs/reference/file-formats.md` draws them.
+//! `docs/development/file-formats.md` draws them.
 
 use tidewire_store::fuzzing;
 

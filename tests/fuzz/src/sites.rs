@@ -10,7 +10,7 @@ pub fn run(data_message: &[u8]) {
 }
 
 /// There is a seed for each kind of message, which its first byte tells, as
-/// `docs/reference/file-formats.md` draws them.
+/// `docs/development/file-formats.md` draws them.
 pub fn seeds() -> Vec<Vec<u8>> {
     let topic = br#"{"id":1,"born":1,"way":["mine"],"in_order":false,"topic":{"name":"t","type_name":"T","keyed":true,"qos":{}}}"#;
     let writers = br#"{"store_id":1,"version":2,"writers":[{"guid":[1,1,1,1,1,1,1,1,1,1,1,1,1,1,1,1],"point":"p"}]}"#;

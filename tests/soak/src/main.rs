@@ -2,7 +2,7 @@
 //! restarted at random, and their sample counts must match.
 //!
 //! Start at [`runner`], which runs and audits the processes, then at [`node`], which is one of
-//! them. `docs/guides/testing.md` lists the invariants. [`day`] is a soak test of the server's
+//! them. `docs/development/testing.md` lists the invariants. [`day`] is a soak test of the server's
 //! tiering, rollups and retention.
 
 mod day;

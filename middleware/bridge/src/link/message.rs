@@ -1,4 +1,4 @@
-//! The messages between two bridges (`docs/reference/file-formats.md`).
+//! The messages between two bridges (`docs/development/file-formats.md`).
 //!
 //! Messages arrive in order, but those on a link that breaks are lost. So each belongs to a session
 //! of the sender, in which data messages are numbered. A receiver that misses a number refuses the

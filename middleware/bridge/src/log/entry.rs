@@ -1,6 +1,6 @@
 //! The entries of a log, and their encoding on disk and on the link.
 //!
-//! An entry stores only what differs from the one before it (`docs/reference/file-formats.md`):
+//! An entry stores only what differs from the one before it (`docs/development/file-formats.md`):
 //!
 //! ```text
 //! | state and flags: u8 | four deltas: zigzag varints | writer? | key? | point? | payload |

@@ -6,7 +6,7 @@
 //!
 //! A *frame* is a length, a checksum and a body. Numbers are little-endian. A chunk comes from
 //! another site, so decoding checks every length and name. "Snapshot uploads" in
-//! `docs/reference/file-formats.md` specifies the format.
+//! `docs/development/file-formats.md` specifies the format.
 
 use std::sync::Arc;
 

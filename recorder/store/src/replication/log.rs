@@ -22,7 +22,7 @@ use crate::rows::to_bytes;
 ///
 /// Only [`Self::commit_rows`] and [`Self::commit_change`] are required.
 pub trait ReplicatedLog: Debug + Send + Sync {
-    /// Returns once a batch of rows (`docs/reference/file-formats.md` has its bytes) is committed
+    /// Returns once a batch of rows (`docs/development/file-formats.md` has its bytes) is committed
     /// and this store has applied it. A batch whose key is known is skipped.
     fn commit_rows(
         &self,

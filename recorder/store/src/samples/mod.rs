@@ -1,7 +1,7 @@
 //! Samples of topics: their buffers, their blocks and the immutable `.tws` files.
 //!
 //! A *series* is the samples of one topic from one collection point. A *block* holds samples of one
-//! series, and a file holds blocks of many series. `docs/reference/file-formats.md` has the bytes.
+//! series, and a file holds blocks of many series. `docs/development/file-formats.md` has the bytes.
 
 pub mod block;
 mod buffer;

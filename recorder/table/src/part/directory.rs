@@ -4,7 +4,7 @@
 //! checksummed separately: the row count of each series, the times, and one for each column. Blocks
 //! and streams follow each other without gaps, so the directory stores lengths and no offsets.
 //!
-//! `put` encodes and `get` decodes. `docs/reference/file-formats.md` specifies the bytes.
+//! `put` encodes and `get` decodes. `docs/development/file-formats.md` specifies the bytes.
 
 use std::sync::Arc;
 

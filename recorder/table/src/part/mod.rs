@@ -3,7 +3,7 @@
 //! A file is a header, blocks, a directory and a trailer. A *block* has consecutive rows of one
 //! table, with a separately checksummed *stream* of bytes for each column. The *directory* names
 //! the tables, columns and series, and lists every block, so a file describes itself. See
-//! `docs/reference/file-formats.md`.
+//! `docs/development/file-formats.md`.
 //!
 //! ```
 //! use std::sync::Arc;

@@ -2,7 +2,7 @@
 //!
 //! Every stream is `codec u8 | length u32 | body`, so a reader can step over columns it does not
 //! want. A body may consist of further streams. The number of values is not stored: the reader has
-//! to know it. `docs/reference/file-formats.md` lists the codecs.
+//! to know it. `docs/development/file-formats.md` lists the codecs.
 //!
 //! The `put_` functions choose a codec and append to a buffer, and [`Streams`] reads what they
 //! wrote. This file has the framing and the reader's memory limit, and the submodules have the

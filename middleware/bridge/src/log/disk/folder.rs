@@ -8,7 +8,7 @@
 //! reserve        disk space that is given up when the disk is full
 //! ```
 //!
-//! `docs/reference/file-formats.md` lists the other files.
+//! `docs/development/file-formats.md` lists the other files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Compressed entries are the byte [`LZ4`], their plain size as a varint, and an LZ4 block.
-//! `docs/reference/file-formats.md` calls a frame a batch.
+//! `docs/development/file-formats.md` calls a frame a batch.
 
 use bytes::{Buf, Bytes};
 use tidewire_log::Layout;

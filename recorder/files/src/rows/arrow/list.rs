@@ -1,7 +1,7 @@
 //! Converts Arrow's lists to the JSON text that a table stores.
 //!
 //! The table also notes the type of a list field, as JSON of the same shape: `[{"x":"float"}]` is a
-//! list of structs. `docs/reference/file-formats.md` describes both.
+//! list of structs. `docs/development/file-formats.md` describes both.
 
 use arrow::array::{
     Array, ArrayRef, AsArray, Float32Array, Float64Array, LargeListArray, StringArray,

@@ -1,7 +1,7 @@
 //! Reads the list fields of a row table, which are stored as JSON text, as Arrow lists.
 //!
 //! Each stored column of such a field states its type as JSON too, such as `["float"]` or
-//! `[{"x":"integer"}]` (see `docs/reference/file-formats.md`). [`data_type`] finds one Arrow type
+//! `[{"x":"integer"}]` (see `docs/development/file-formats.md`). [`data_type`] finds one Arrow type
 //! for all of them, and [`ListBuilder`] parses the values into it.
 
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! A model-based test of the whole recorder (`docs/guides/testing.md`).
+//! A model-based test of the whole recorder (`docs/development/testing.md`).
 //!
 //! A seed makes a `script` of writes, deletions, expiry, restarts and faults. The `world` applies
 //! each step to real recorders and to a `model`, and `check` compares them. This file has the
