@@ -43,8 +43,8 @@ RARE_CLAUSES = [
     ),
     (
         [Type.TEXT, Type.TEXT, Type.INT, Type.INT],
-        "SELECT v.kind, venue, count(*), max(n) FROM @ JOIN (VALUES ('AA', 'a'), ('AA', 'b'), ('BB', 'b')) v (name, kind)"
-        " ON sym = v.name WHERE {bool} GROUP BY 1, 2",
+        ("SELECT v.kind, venue, count(*), max(n) FROM @ JOIN (VALUES ('AA', 'a'), ('AA', 'b'), ('BB', 'b')) v (name, kind)"
+         " ON sym = v.name WHERE {bool} GROUP BY 1, 2"),
     ),
     (
         [Type.INT, Type.INT, Type.FLOAT],
