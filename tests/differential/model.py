@@ -22,6 +22,10 @@ def resolve(text: str, side: str) -> str:
     return re.sub(" +", " ", text).replace(" )", ")").replace("( ", "(").strip()
 
 
+def in_duckdb(text: str) -> str:
+    return resolve(text, r"\2")
+
+
 class Type(Enum):
     INT = "int"
     """Too small to overflow."""
@@ -112,7 +116,7 @@ class Statement:
     @staticmethod
     def of(context: Context, query: Query) -> "Statement":
         text = clause("WITH", context.common_tables) + " " + query.sql
-        return Statement(resolve(text, r"\1"), resolve(text, r"\2"), context.zone, query.types, query.sorted_by)
+        return Statement(resolve(text, r"\1"), in_duckdb(text), context.zone, query.types, query.sorted_by)
 
 
 def clause(keyword: str, items: list[str]) -> str:

@@ -5,7 +5,7 @@ from dataclasses import replace
 import joins
 from aggregates import aggregate
 from expressions import any_key, any_value, directed, expression, fill
-from model import Column, Context, Query, Source, Type, clause, either, select_list, types_of
+from model import Column, Context, Query, Source, Type, clause, either, in_duckdb, select_list, types_of
 from subqueries import scalar_subquery, subquery_test, where
 from tables import SMALLEST, any_table
 from windows import total_order, window_call
@@ -145,7 +145,9 @@ def having(context: Context, source: Source) -> str:
 def grouped(context: Context, depth: int) -> Query:
     dice = context.dice
     source = any_source(context, depth)
-    keys = list(dict.fromkeys(any_key(context, source) for _ in range(dice.pick([0, 1, 1, 1, 2]))))
+    candidates = [any_key(context, source) for _ in range(dice.pick([0, 1, 1, 1, 2]))]
+    # Two of our spellings can be one expression in DuckDB, which would not be two levels of a ROLLUP.
+    keys = list({in_duckdb(key.sql): key for key in candidates}.values())
     values = [aggregate(context, source) for _ in range(1 + dice.below(3))]
     if dice.one_in(6) and values[0].type is not Type.ROUNDED:
         values.append(any_key(context, Source("", [values[0]])))
