@@ -20,6 +20,10 @@ use super::core::ParticipantCore;
 /// How long a drop waits at most. That is far longer than a background thread holds a reference.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long a drop waits at most for a thread that has dropped the last reference, and is leaving
+/// the domain. The transports then wait for threads of their own, RustDDS alone for two seconds.
+const LEAVING_TIMEOUT: Duration = Duration::from_secs(10);
+
 #[derive(Default)]
 pub(crate) struct ThreadRefs {
     counts: Mutex<HeldReferences>,
@@ -116,12 +120,15 @@ impl ThreadRefs {
     /// Waits until no background thread holds the participant, unless other references keep it
     /// alive anyway. Returns false on timeout.
     pub fn wait_for_release(&self, core: &Weak<ParticipantCore>) -> bool {
-        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
+        let start = Instant::now();
         let mut counts = self.counts.lock();
         while counts.threads > 0 && !counts.is_kept_by_others(core) {
-            if self.changed.wait_until(&mut counts, deadline).timed_out() {
+            let is_leaving = core.strong_count() == 0;
+            let timeout = if is_leaving { LEAVING_TIMEOUT } else { SHUTDOWN_TIMEOUT };
+            if start.elapsed() >= timeout {
                 return false;
             }
+            self.changed.wait_until(&mut counts, start + timeout);
         }
         true
     }
@@ -269,6 +276,22 @@ mod tests {
         drop(end);
         assert!(thread.join().unwrap());
         assert!(thread_refs.wait_for_release(&weak));
+    }
+
+    #[test]
+    fn a_drop_outwaits_a_thread_that_is_slow_to_leave_the_domain() {
+        let core = core();
+        let (weak, thread_refs) = (Arc::downgrade(&core), core.thread_refs.clone());
+        let guard = thread_refs.hold();
+        let thread = std::thread::spawn(move || {
+            drop(core);
+            std::thread::sleep(SHUTDOWN_TIMEOUT + Duration::from_millis(200));
+            drop(guard);
+        });
+        tidewire_skip::until("it is leaving", || weak.strong_count() == 0);
+
+        assert!(thread_refs.wait_for_release(&weak));
+        thread.join().unwrap();
     }
 
     #[test]
