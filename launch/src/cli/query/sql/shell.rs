@@ -25,7 +25,7 @@ pub struct Shell {
     format: Format,
     /// A table shows at most this many rows.
     max_rows: Option<usize>,
-    /// Whether corrections run without a question.
+    /// With `--yes`, corrections run without a confirmation prompt.
     are_corrections_agreed: bool,
     /// The input that is no complete statement yet.
     pending: String,

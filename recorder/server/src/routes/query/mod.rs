@@ -152,7 +152,7 @@ enum StatementAction {
     Run,
     /// It would change nothing, so it gets an empty result without running.
     Skip,
-    /// Its result only says what it would change.
+    /// The statement does not run, and its result describes what it would change.
     DryRun,
 }
 
