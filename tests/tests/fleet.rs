@@ -267,6 +267,41 @@ fn a_bridge_that_stops_has_handed_over_all_that_it_has_published() {
 }
 
 #[test]
+fn the_counts_of_an_office_match_when_it_stops_while_its_robots_send() {
+    let office = Site::new(String::new());
+    office.run("init fleet").succeeds();
+    let address = free_address();
+    let mut robot = Site::new(format!(
+        "bridge --site robot1 --connect tcp/{address} --durable log --send /motor"
+    ));
+    robot.start_bridge();
+    let motor = robot.writer("rt/motor");
+    let stop = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let _guard = StopOnDrop(&stop);
+        scope.spawn(|| {
+            for next in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
+                write(&motor, next..next + 1);
+                std::thread::sleep(Duration::from_micros(500));
+            }
+        });
+
+        // An older recording may have any number of samples more, so each run has its own.
+        for run in 0..3 {
+            let (domain, data) = (office.bus.domain(), office.path(&format!("run{run}")));
+            let arguments = format!("listen:={address} domain:={domain} data:={}", text(&data));
+            let mut launcher = Child::spawn(
+                &mut office.command(&format!("up fleet-office.yaml --for 0 {arguments}")),
+            );
+            until("samples cross", || numbers(&data.join("recording"), "/motor", "").len() > 500);
+            launcher.signal(libc::SIGINT);
+            let summary = launcher.rest(2 * TIMEOUT).join("\n");
+            assert!(launcher.wait(TIMEOUT).success(), "{summary}");
+        }
+    });
+}
+
+#[test]
 fn a_full_log_at_the_office_leaves_the_samples_with_their_robot() {
     const SAMPLES: u32 = 40_000;
     let mut office = Office::with_bridge(None, "--hand-over --max-size 1MB");

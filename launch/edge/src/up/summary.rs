@@ -61,6 +61,14 @@ pub struct TopicCounts {
     /// `queried` includes samples that other sites have uploaded, which were never on the bus.
     #[serde(skip)]
     pub has_uploads: bool,
+    /// The samples that a bridge has handed over to the recording but not written onto the bus,
+    /// since they had expired or arrived while it stopped. `queried` may include them.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub unpublished: u64,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 impl TopicCounts {
@@ -88,7 +96,8 @@ impl TopicCounts {
             self.recorded
         };
         let may_have_more = self.continued || self.has_uploads;
-        self.queried >= least && (self.queried <= self.recorded || may_have_more)
+        let most = self.recorded + self.unpublished;
+        self.queried >= least && (self.queried <= most || may_have_more)
     }
 }
 
@@ -227,6 +236,13 @@ mod tests {
         let counts = TopicCounts { queried: 5, ..TopicCounts::default() };
         assert!(!counts.counts_match());
         assert!(TopicCounts { has_uploads: true, ..counts }.counts_match());
+    }
+
+    #[test]
+    fn a_query_may_find_no_more_than_a_bridge_has_handed_over() {
+        let counts = TopicCounts { queried: 2, unpublished: 2, ..TopicCounts::default() };
+        assert!(counts.counts_match());
+        assert!(!TopicCounts { queried: 3, ..counts }.counts_match());
     }
 
     fn fault(id: u64, start_s: i64, end_s: i64) -> Fault {

@@ -70,6 +70,10 @@ impl AuditedSite {
             snapshots: snapshots_explain_shortfall(&recorders, topic),
             continued: self.audits.iter().any(|audit| audit.is_continued),
             has_uploads: self.audits.iter().any(|audit| audit.uploaded.contains(topic)),
+            unpublished: supervisor
+                .nodes_at(&self.name)
+                .filter_map(|node| node.report.details["unpublished"][topic].as_u64())
+                .sum(),
         };
 
         // What a killed recorder acknowledged after its last report is known to the recording only.

@@ -157,7 +157,8 @@ fn forward(
         if is_own_recording { recorder.as_ref().map(BridgeRecorder::store) } else { None };
     let mut inbox = params.upload_to.map(|recording| SnapshotInbox { recording, own_store });
 
-    let report = Arc::new(Mutex::new(LatestReport::new(params.durable.is_some())));
+    let report = LatestReport::new(params.durable.is_some(), hand_over.is_some());
+    let report = Arc::new(Mutex::new(report));
     counts.provide({
         let report = report.clone();
         move || report.lock().get()

@@ -3,9 +3,10 @@
 //! In the status, a "flow" is one topic from one site. The `why` of a site says why it is not
 //! connected, and that of a flow says why it is blocked.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-use tidewire_bridge::Status;
+use tidewire_bridge::{Flow, Status};
 
 use crate::base::report_pace::ReportPace;
 use crate::base::{Report, output};
@@ -14,14 +15,21 @@ use crate::base::{Report, output};
 /// rates. Those are taken over ever more seldom, so that the launcher is left alone.
 pub struct LatestReport {
     is_durable: bool,
+    hands_over: bool,
     status: Option<Status>,
     taken_over_at: Instant,
     pace: ReportPace,
 }
 
 impl LatestReport {
-    pub fn new(is_durable: bool) -> Self {
-        Self { is_durable, status: None, taken_over_at: Instant::now(), pace: ReportPace::new() }
+    pub fn new(is_durable: bool, hands_over: bool) -> Self {
+        Self {
+            is_durable,
+            hands_over,
+            status: None,
+            taken_over_at: Instant::now(),
+            pace: ReportPace::new(),
+        }
     }
 
     pub fn update(&mut self, status: &Status) {
@@ -35,8 +43,27 @@ impl LatestReport {
     }
 
     pub fn get(&self) -> Report {
-        self.status.as_ref().map(|status| report(status, self.is_durable)).unwrap_or_default()
+        let Some(status) = &self.status else { return Report::default() };
+        let mut report = report(status, self.is_durable);
+        if self.hands_over {
+            report.details["unpublished"] = serde_json::json!(unpublished(status));
+        }
+        report
     }
+}
+
+/// The samples of other sites that are in the log and were not written onto the bus, by topic.
+fn unpublished(status: &Status) -> BTreeMap<&str, u64> {
+    let mut by_topic = BTreeMap::new();
+    for flow in status.topics.iter().filter(|flow| flow.from != status.site) {
+        let dropped: u64 = flow.dropped.iter().map(|loss| loss.samples).sum();
+        *by_topic.entry(local_name(flow)).or_default() += flow.waiting.samples + dropped;
+    }
+    by_topic
+}
+
+fn local_name(flow: &Flow) -> &str {
+    flow.published_as.as_ref().unwrap_or(&flow.topic)
 }
 
 pub fn report(status: &Status, is_durable: bool) -> Report {
@@ -46,8 +73,7 @@ pub fn report(status: &Status, is_durable: bool) -> Report {
     }
     // The node counts as the writer of what other sites have sent to this one.
     for flow in status.topics.iter().filter(|flow| flow.from != status.site && flow.written > 0) {
-        let topic = flow.published_as.as_ref().unwrap_or(&flow.topic);
-        report.topics.entry(topic.clone()).or_default().written += flow.written;
+        report.topics.entry(local_name(flow).to_owned()).or_default().written += flow.written;
     }
     report.details = serde_json::json!(status);
     report
