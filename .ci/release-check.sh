@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Release-only checks: Tidewire as installed without a checkout, and the long soak tests. `make release-check` installs the
 # prerequisites. Steps that install by git URL use the last commit.
-#   .ci/release-check.sh [STEP...]    of: program installed packages container wheel without_cyclone released upgrade released_tests
-#                                     without_rustdds tutorial edge_packages edge_container arm arm_16k arm_fleet arm_full soaks
-#                                     [default: all]
-# TIDEWIRE_BINARY names a binary that `container`, `upgrade`, `arm` and `arm_16k` take instead of building one. These variables do
-# the same for the builds of deploy/portable.sh: TIDEWIRE_EDGE_X86_64, TIDEWIRE_EDGE_AARCH64 and TIDEWIRE_AARCH64.
+#   .ci/release-check.sh [STEP...]    of: program installed packages container kubernetes wheel without_cyclone released upgrade
+#                                     released_tests without_rustdds tutorial edge_packages edge_container arm arm_16k arm_fleet
+#                                     arm_full soaks [default: all]
+# TIDEWIRE_BINARY names a binary that `container`, `kubernetes`, `upgrade`, `arm` and `arm_16k` take instead of building one. These
+# variables do the same for the builds of deploy/portable.sh: TIDEWIRE_EDGE_X86_64, TIDEWIRE_EDGE_AARCH64 and TIDEWIRE_AARCH64.
+# TIDEWIRE_RELEASES limits `released`, `upgrade` and `released_tests` to some of the releases' commits.
 # docs/development/testing.md says what each step checks and needs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -15,6 +16,7 @@ cache=${XDG_CACHE_HOME:-$HOME/.cache}/tidewire
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target}
 # The commits of all releases, oldest first.
 RELEASES=(8d7e5378 fb62abe6 5ba8924c)
+read -ra checked_releases <<<"${TIDEWIRE_RELEASES:-${RELEASES[*]}}"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git clone --quiet --bare "$here" "$work/tidewire.git"
@@ -29,6 +31,17 @@ build() { cargo build --locked --profile demo -p tidewire "$@"; }
 demo() { (cd "$work" && "$here/.ci/isolate.sh" "$@" demo --for 5s view:=false </dev/null); }
 # Debug assertions enable Rust's checks of unsafe code, which put this message into the binary.
 no_assertions() { [[ $(grep -ca 'unsafe precondition(s) violated' "$1") == 0 ]] || fail "$1 has debug assertions"; }
+# install_commit COMMIT FOLDER: installs `tidewire` by git URL. The profile `demo` differs from cargo's default in its symbols alone,
+# and has most dependencies built.
+install_commit() {
+  local commit wrapper
+  commit=$(git rev-parse "$1")
+  # Cargo assumes that sources from git never change, and would reuse our crates from any earlier build of the checkout. It keys
+  # builds by the wrapper's path, so each commit gets a wrapper that does nothing.
+  wrapper=$CARGO_TARGET_DIR/installed-rustc-${commit:0:8}
+  printf '#!/bin/sh\nexec "$@"\n' | install -D /dev/stdin "$wrapper"
+  RUSTC_WORKSPACE_WRAPPER=$wrapper cargo install --locked --git "$url" --rev "$commit" --profile demo --root "$2" tidewire
+}
 # Sets $ready to TIDEWIRE_BINARY, or to a binary built now.
 ready_binary() {
   [[ -n ${TIDEWIRE_BINARY:-} ]] || build
@@ -103,14 +116,8 @@ tutorial() {
   (cd "$work/bakery" && cargo build --quiet --target-dir "$cache/examples")
 }
 
-# The profile `demo` differs from cargo's default in its symbols alone, and has the dependencies built.
 installed() {
-  # Cargo assumes that sources from git never change, and would reuse our crates from any earlier build of the checkout. It keys
-  # builds by the wrapper's path, so each commit gets a wrapper that does nothing.
-  local wrapper
-  wrapper=$CARGO_TARGET_DIR/installed-rustc-$(git rev-parse --short HEAD)
-  printf '#!/bin/sh\nexec "$@"\n' | install -D /dev/stdin "$wrapper"
-  RUSTC_WORKSPACE_WRAPPER=$wrapper cargo install --quiet --locked --git "$url" --profile demo --root "$work/installed" tidewire
+  install_commit HEAD "$work/installed"
   no_assertions "$work/installed/bin/tidewire"
   demo installed/bin/tidewire
 }
@@ -131,12 +138,23 @@ packages() {
   ls -l packages >&2
 }
 
-# The steps of the Containerfile and the commands of the Kubernetes manifests, without a container engine.
-container() {
+# Runs the steps of the Containerfile without a container engine, once.
+build_image() {
+  [[ ! -e $work/image ]] || return 0
   ready_binary
   deploy/package.sh "$ready" "$work/packages"
   unshare --mount "$python" -B tests/release/image.py deploy/Containerfile "$work/packages" "$cache" "$work/image"
+}
+
+container() {
+  build_image
   check container.py "$work/image" "$work/pods"
+}
+
+kubernetes() {
+  build_image
+  deploy/setup.sh kubernetes
+  timeout 30m tests/release/kubernetes.sh "$work/node" "$python" -B tests/release/kubernetes.py "$work/image" "$work/guide"
 }
 
 # is_portable MACHINE BINARY: it starts on Ubuntu 20.04, and looks for nothing in the folders of its build.
@@ -242,12 +260,11 @@ released_binary() {
     return
   fi
   old=$cache/released-$release/bin/tidewire
-  [[ -e $old ]] ||
-    env -u CARGO_TARGET_DIR cargo install --locked --git "$url" --rev "$release" --root "$cache/released-$release" tidewire
+  [[ -e $old ]] || install_commit "$release" "$cache/released-$release"
 }
 
 released() {
-  for release in "${RELEASES[@]}"; do
+  for release in "${checked_releases[@]}"; do
     released_binary "$release"
     CI=true TIDEWIRE_RELEASED=$old .ci/test.sh releases:: a_durable_bridge_of_the_last_release
     CI=true TIDEWIRE_CLUSTER_FROM=$old TIDEWIRE_CLUSTER_SECONDS=90 .ci/test.sh -E 'package(tidewire-tests) & test(/^cluster::/)'
@@ -257,7 +274,7 @@ released() {
 # A rolling upgrade from each release under writes, then a second group.
 upgrade() {
   ready_binary
-  for release in "${RELEASES[@]}"; do
+  for release in "${checked_releases[@]}"; do
     released_binary "$release"
     check upgrade.py "$old" "$ready" "$work/upgrade-$release"
   done
@@ -267,7 +284,7 @@ released_tests() {
   # All releases share one clone, so that today's crates are compiled once.
   git clone --quiet "$url" "$work/clone"
   git -C "$work/clone" worktree add --quiet --detach "$work/prepared"
-  for release in "${RELEASES[@]}"; do
+  for release in "${checked_releases[@]}"; do
     prepare_tree "$release"
     prepared_tree=$(git -C "$work/prepared" write-tree)
     tests_of_release "$release"
@@ -328,8 +345,8 @@ soaks() {
   .ci/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" day
 }
 
-(($#)) || set -- program without_rustdds tutorial installed packages container wheel without_cyclone released upgrade released_tests \
-  edge_packages edge_container arm arm_16k arm_fleet arm_full soaks
+(($#)) || set -- program without_rustdds tutorial installed packages container kubernetes wheel without_cyclone released upgrade \
+  released_tests edge_packages edge_container arm arm_16k arm_fleet arm_full soaks
 for step; do
   stage "$step" "$step"
 done

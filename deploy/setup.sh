@@ -4,6 +4,7 @@
 #   deploy/setup.sh cyclone  cmake, a C++ compiler and OpenSSL's headers, which building Cyclone DDS needs besides
 #   deploy/setup.sh portable cmake, make and Perl, with which deploy/portable.sh builds Cyclone DDS and OpenSSL
 #   deploy/setup.sh emulator qemu and cpio, with which the release check boots an aarch64 machine
+#   deploy/setup.sh kubernetes  the Kubernetes that the release check starts; it needs micromamba
 #   deploy/setup.sh lint     Node.js, the dashboard's build tools, linters for Python in a venv of our own, cargo-deny
 #                            and actionlint
 #   deploy/setup.sh manual   mdBook
@@ -185,6 +186,21 @@ emulator)
   command -v cpio >/dev/null || missing+=(cpio)
   [[ ${#missing[@]} -eq 0 ]] || install_packages "${missing[@]}"
   ;;
+kubernetes)
+  if [[ ! -e $venv/kubernetes/conda/bin/kubelet ]]; then
+    if ! command -v micromamba >/dev/null; then
+      say "Kubernetes comes from conda-forge: install micromamba (https://mamba.readthedocs.io), then try again"
+      exit 1
+    fi
+    say "installing Kubernetes into $venv/kubernetes"
+    micromamba create --quiet --yes --prefix "$venv/kubernetes/conda" --channel conda-forge \
+      kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 coredns=1.8.4 >&2
+  fi
+  # Installing these would start a service, and replace Docker's own.
+  "$(dirname "${BASH_SOURCE[0]}")/unpack-debian.sh" "$venv/kubernetes/debian" bookworm amd64 \
+    containerd runc catatonit containernetworking-plugins
+  [[ -x /usr/sbin/nft ]] || install_packages nftables
+  ;;
 lint)
   install_page
   install_python ruff==0.17.8 mypy==2.5.0 websockets==17.4 kubernetes-validate==1.37.0 numpy==2.4.6 \
@@ -267,7 +283,7 @@ test)
   install_python pysparkplug==0.6.1 paho-mqtt==1.6.1
   ;;
 *)
-  say "usage: deploy/setup.sh build|cyclone|portable|emulator|lint|manual|wheel|test"
+  say "usage: deploy/setup.sh build|cyclone|portable|emulator|kubernetes|lint|manual|wheel|test"
   exit 2
   ;;
 esac

@@ -1,11 +1,5 @@
-# Three recorders that replicate the same rows, each on its own machine and disk. docs/guides/deploy.md explains how to start them.
-# groups.sh adds further replica groups.
-#
-# When the disk of a pod fails, including that of tidewire-0:
-#   kubectl delete pod --selector job-name=tidewire-begin   # it holds on to the first disk of tidewire-0
-#   kubectl delete pvc data-tidewire-0 --wait=false
-#   kubectl delete pod tidewire-0
-# The pod restarts with an empty disk, replaces the lost recorder and copies all rows and tokens from the others.
+# Three recorders that replicate the same rows, each on its own machine and disk. docs/guides/deploy.md explains how to start them,
+# and how to replace a disk. groups.sh adds further replica groups.
 #
 # Add or revoke a token in any one pod. The change is replicated:
 #   kubectl exec tidewire-0 -- tidewire token add telegraf --write
