@@ -230,6 +230,31 @@ fn decimals_stay_exact_through_import_and_export() {
 }
 
 #[test]
+fn a_long_id_that_goes_into_a_field_of_floats_is_reported() {
+    const ID: &str = "1234567890123456789";
+    let files = Files::new();
+    let write = |name: &str, text: &str| std::fs::write(files.dir().join(name), text).unwrap();
+    write("first.csv", "time,id\n2026-01-01T00:00:00Z,5\n");
+    write("later.csv", &format!("time,id\n2026-01-01T00:00:01Z,{ID}\n"));
+    write("later.jsonl", &format!(r#"{{"time": "2026-01-01T00:00:02Z", "id": {ID}}}"#));
+    write("later.lp", &format!("trades id={ID}i 1767225603000000000\n"));
+    let reports = |line: &str| {
+        let output = files.run(line).succeeds();
+        [output.out, output.err].concat().contains(&format!("queries round `{ID}`"))
+    };
+
+    assert!(!reports("import first.csv -d floats --table trades"));
+    assert!(reports("import later.csv -d floats --table trades"));
+    assert!(reports("import later.jsonl -d floats --table trades"));
+    assert!(reports("import later.lp -d floats"));
+
+    assert!(!reports("import later.csv -d integers --table trades"));
+    assert!(!reports("import first.csv later.csv -d exact --table trades --exact id"));
+    let sql = "SELECT CAST(max(id) AS VARCHAR) AS id FROM trades";
+    assert_eq!(files.query("exact", sql), json!([{ "id": ID }]));
+}
+
+#[test]
 fn messages_are_found_in_any_wrapping_and_the_converter_for_ros_1_works() {
     let files = Files::new();
     Peer::run_python("bag_peer.py", &["bag", text(&files.dir().join("bag")), "torn"]);

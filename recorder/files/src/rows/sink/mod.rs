@@ -9,6 +9,7 @@
 
 mod append;
 mod fields;
+mod long_integers;
 mod units;
 mod write;
 
@@ -29,6 +30,7 @@ use super::{Imported, RowsError, Settings, TableCount};
 use crate::Access;
 use crate::report::count_with_noun;
 use append::{ColumnsByKind, TiePolicy};
+use long_integers::LongIntegers;
 use units::FileUnits;
 
 /// A column of the file, under the name that it gets in the table.
@@ -68,6 +70,7 @@ pub struct RowSink<'a> {
     declared_decimals: BTreeMap<String, DecimalType>,
     pub typed: TypedFields,
     units: FileUnits,
+    long_integers: LongIntegers,
     unique_times: UniqueTimes,
     /// This is decided at the first row of the current table.
     ties: Option<TiePolicy>,
@@ -121,6 +124,7 @@ impl<'a> RowSink<'a> {
             declared_decimals: BTreeMap::new(),
             typed: TypedFields::new(zone),
             units: FileUnits::default(),
+            long_integers: LongIntegers::new(),
             unique_times: UniqueTimes::new(true),
             ties: None,
             batch: restricted_batch(store, access),
@@ -205,6 +209,7 @@ impl<'a> RowSink<'a> {
             ..Imported::default()
         };
         imported.notes.extend(self.typed.notes());
+        imported.notes.extend(self.long_integer_notes());
         if self.unique_times.moved > 0 {
             imported.notes.push(format!(
                 "{} with the time of another one: each is 1 ns later than the one before it, as \

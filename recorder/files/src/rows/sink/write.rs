@@ -34,6 +34,7 @@ impl RowSink<'_> {
         // Existing rows are not written again: they may be in a tier.
         let mut unchanged_tables = Vec::new();
         for rows in batch.finished_tables() {
+            self.find_long_integers(rows);
             let is_stored = self.reconcile(rows, has_rules)?;
             if is_stored {
                 unchanged_tables.push(rows.table().name.clone());
