@@ -146,6 +146,18 @@ pub fn store_options(params: &ClusterParams) -> StoreOptions {
     options
 }
 
+/// A server that listens on all addresses calls itself `localhost`. Other machines reach it on the
+/// host of its Raft address, which `name` may give with a port.
+fn url_for_peers(url: String, address: SocketAddr, name: Option<&str>) -> String {
+    let raft_address = match name {
+        Some(name) => name.to_owned(),
+        None if address.ip().is_loopback() => return url,
+        None => address.to_string(),
+    };
+    let Some((host, _port)) = raft_address.rsplit_once(':') else { return url };
+    url.replacen("://localhost:", &format!("://{host}:"), 1)
+}
+
 /// Starts or joins the cluster, if there is one. `http_url` is empty if this recorder has no HTTP
 /// server.
 pub fn start(
@@ -167,9 +179,9 @@ pub fn start(
     };
 
     let mut options = ClusterOptions::new(address);
+    options.http = url_for_peers(http_url, address, host_name.as_deref());
     options.name = host_name;
     options.join = members;
-    options.http = http_url;
     options.secret = secret();
     if let Some(size) = log_size {
         options.keep_log_bytes = size.bytes();
@@ -256,4 +268,22 @@ pub fn describe(view: &View) -> Option<String> {
             format!("{recorders}, no leader: there is no quorum, or a leader election is under way")
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_on_all_addresses_is_listed_under_its_host() {
+        let url = |url: &str, address: &str, name| {
+            url_for_peers(url.to_owned(), address.parse().unwrap(), name)
+        };
+        let on_all = "http://localhost:8080";
+        assert_eq!(url(on_all, "10.0.0.7:9001", Some("db1:9001")), "http://db1:8080");
+        assert_eq!(url(on_all, "[fd00::7]:9001", None), "http://[fd00::7]:8080");
+        assert_eq!(url(on_all, "127.0.0.1:9001", None), on_all);
+        assert_eq!(url("https://10.1.0.7:443", "10.0.0.7:9001", None), "https://10.1.0.7:443");
+        assert_eq!(url("", "10.0.0.7:9001", None), "");
+    }
 }
