@@ -11,6 +11,7 @@ use tidewire_bus::origin::point_of_key;
 use tidewire_bus::{Guid, Participant, Reader, now_ns};
 use tidewire_qos::Qos;
 use tidewire_types::event::{Anomaly, Incident};
+use tidewire_types::line::read_tags;
 
 use crate::alert::Labels;
 use crate::error::AlertError;
@@ -269,11 +270,26 @@ pub(crate) fn place_of(finding: &Finding) -> AlertPlace {
     let [point, tags, table] = ["point", "tags", "topic"]
         .map(|name| finding.labels.get(name).cloned().unwrap_or_default());
     let fields = finding.values.get("fields").and_then(Value::as_str).unwrap_or_default();
+    place(&point, &tags, table, fields)
+}
+
+/// `fields` are separated by commas, and each has its machine's tags before it.
+fn place(point: &str, tags: &str, table: String, fields: &str) -> AlertPlace {
+    let own_fields = fields.strip_prefix(&format!("{tags}/")).filter(|_| !tags.is_empty());
+    let leading_field = own_fields.unwrap_or(fields).split_terminator(", ").next();
+
+    let mut series = Labels::new();
+    for (tag, value) in read_tags(tags).unwrap_or_default() {
+        series.insert(tag.into_owned(), value.into_owned());
+    }
+    if !point.is_empty() {
+        series.insert("point".to_owned(), point.to_owned());
+    }
     AlertPlace {
         machine: format!("{point} {tags}").trim().to_owned(),
         table,
-        fields: fields.split_terminator(", ").take(1).map(str::to_owned).collect(),
-        tags: if point.is_empty() { Labels::new() } else { [("point".to_owned(), point)].into() },
+        fields: leading_field.map(str::to_owned).into_iter().collect(),
+        tags: series,
     }
 }
 
@@ -319,6 +335,19 @@ mod tests {
         assert_eq!(tags_after(&["kiln=1/celsius"]), ["kiln=1"]);
         assert_eq!(tags_after(&["kiln=2/celsius"]), ["kiln=1", "kiln=2"]);
         assert_eq!(tags_after(&["kiln=1/fan/rpm", "kiln=1/celsius"]), ["kiln=2"]);
+    }
+
+    #[test]
+    fn the_chart_of_an_anomaly_has_its_field_and_its_tags() {
+        let tags = "line=2,topic=plant/oven";
+        let fields = format!("{tags}/celsius, {tags}/kw");
+        let tagged = place("broker", tags, "plant".into(), &fields);
+        assert_eq!(tagged.fields, ["celsius"]);
+        let series = [("line", "2"), ("point", "broker"), ("topic", "plant/oven")];
+        assert_eq!(tagged.tags, series.map(|(tag, value)| (tag.into(), value.into())).into());
+
+        let plain = place("pump1", "", "vibration".into(), "accel.x, accel.y");
+        assert_eq!((plain.fields, plain.tags.len()), (vec!["accel.x".to_owned()], 1));
     }
 
     #[test]

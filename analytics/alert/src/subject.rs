@@ -330,13 +330,14 @@ fn series_columns(
 
 /// The label that a column of the result becomes, if any.
 fn label_of(rule: &Rule, output: &str, result: &ResultSet) -> Option<String> {
+    let exact = result.columns.iter().find(|column| column.name == output);
+    let other_case = || result.columns.iter().find(|it| it.name.eq_ignore_ascii_case(output));
     // An InfluxQL result without rows has no columns, but its tags are always strings.
-    let (name, kind) =
-        match result.columns.iter().find(|column| column.name.eq_ignore_ascii_case(output)) {
-            Some(column) => (&*column.name, column.kind),
-            None if result.columns.is_empty() => (output, ColumnKind::Text),
-            None => return None,
-        };
+    let (name, kind) = match exact.or_else(other_case) {
+        Some(column) => (&*column.name, column.kind),
+        None if result.columns.is_empty() => (output, ColumnKind::Text),
+        None => return None,
+    };
     let is_label = if rule.by.is_empty() {
         kind == ColumnKind::Text
     } else {
