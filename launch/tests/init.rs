@@ -10,6 +10,7 @@ use std::process::{Child, Output, Stdio};
 
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
+use tidewire_tests::mqtt::Plant;
 use tidewire_tests::process::{
     command, exits_with, interrupt, json_of, query, text, until, write_file,
 };
@@ -91,6 +92,22 @@ fn the_launch_file_of_a_robot_runs() {
 #[test]
 fn the_launch_file_of_a_plant_runs() {
     assert_template_runs("plant", "run/plant", "temperature");
+}
+
+#[test]
+fn a_plant_records_what_its_broker_has() {
+    let plant = Plant::started();
+    let dir = plant.dir.path();
+    plant.publish("plant/oven", &["-s", "-r"], br#"{"celsius": 181.5}"#);
+    let suggested = init_and_check(dir, &["plant"]);
+
+    let arguments = format!("sim:=false 'broker:={}'", plant.url("plant/#"));
+    let (up, _) = start_suggested(dir, &suggested, &arguments);
+    until("the message is recorded", || {
+        let sql = "SELECT celsius FROM plant";
+        text(&run(dir, &["query", "-d", "run/plant", sql]).stdout).contains("181.5")
+    });
+    exits_with(0, &interrupt(up));
 }
 
 #[test]

@@ -77,3 +77,14 @@ fn options_work_before_and_after_the_command() {
     cli(&["--version"]).succeeds();
     cli(&[]).fails(2);
 }
+
+#[test]
+fn the_short_help_leaves_out_what_the_long_one_has() {
+    let has_line = |args: &[&str], start: &str| {
+        cli(args).succeeds().out.lines().any(|line| line.trim_start().starts_with(start))
+    };
+    assert!(has_line(&["-h"], "record ") && has_line(&["--help"], "record "));
+    assert!(!has_line(&["-h"], "backup ") && has_line(&["--help"], "backup "));
+    assert!(has_line(&["serve", "-h"], "--keep ") && has_line(&["serve", "--help"], "--keep "));
+    assert!(!has_line(&["serve", "-h"], "--join ") && has_line(&["serve", "--help"], "--join "));
+}
