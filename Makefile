@@ -56,6 +56,7 @@ day: build ## simulate a day of a plant in FOR seconds, and check that memory, d
 
 lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences, the workflow and the manual; warnings are errors
 	npm --prefix recorder/server/page run --silent check
+	$(TIDEWIRE_VENV)/bin/python tests/scripts/site-links.py "$(CARGO_TARGET_DIR)/manual"
 	$(TIDEWIRE_VENV)/bin/ruff check
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/release
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/scripts
