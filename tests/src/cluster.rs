@@ -63,9 +63,13 @@ impl<'a> Node<'a> {
             Some(other_release) if !self.dir.exists() => PathBuf::from(other_release),
             _ => binary(),
         };
+        self.start_program(&program);
+    }
+
+    pub fn start_program(&mut self, program: &Path) {
         let mut command = match self.host {
-            Some(host) => host.command(&program),
-            None => Command::new(&program),
+            Some(host) => host.command(program),
+            None => Command::new(program),
         };
         command.args(["serve", "--json", "-d", text(&self.dir)]).args(&self.options);
         command.env("TIDEWIRE_CLUSTER_SECRET", SECRET);

@@ -19,7 +19,7 @@ use rand::{Rng, SeedableRng};
 use serde_json::Value;
 use tidewire_tests::{
     CommandOutput, Endpoint, FAKETIME_LIBRARY, Impairment, Mesh, Node, SECRET, Server, SmallDisk,
-    StopOnDrop, TIMEOUT, cli, cluster, env_number, free_address, text, tidewire, until,
+    StopOnDrop, TIMEOUT, binary, cli, cluster, env_number, free_address, text, tidewire, until,
 };
 
 /// The number of concurrent clients.
@@ -521,7 +521,8 @@ fn the_first_recorder_rejoins_its_cluster_after_it_has_lost_its_disk() {
     first.kill();
     fs::remove_dir_all(&first.dir).unwrap();
     until("the others go on", || others[0].endpoint().write("k", "cpu value=1"));
-    first.start();
+    // The empty recorder is what is tested, so it is of this release even among older ones.
+    first.start_program(&binary());
 
     // On a busy machine the peers may call too late for it to join them by itself.
     until("it has their row, or says that it must join them", || {
@@ -534,7 +535,7 @@ fn the_first_recorder_rejoins_its_cluster_after_it_has_lost_its_disk() {
     others.iter_mut().for_each(Node::kill);
     first.kill();
     fs::remove_dir_all(&first.dir).unwrap();
-    first.start();
+    first.start_program(&binary());
     until("it is a cluster of its own", || first.endpoint().write("k", "cpu value=2"));
     others.iter_mut().for_each(Node::start);
     until("they have called", || first.web().call("GET /health", &[], "").0 == 503);
