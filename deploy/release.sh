@@ -17,11 +17,20 @@ fail() {
   exit 1
 }
 
+# Docker's client may be installed without its daemon.
+working_engine() {
+  local engine
+  for engine in docker podman; do
+    ! "$engine" info &>/dev/null || { echo "$engine" && return; }
+  done
+  return 1
+}
+
 # build_image PACKAGE CONTAINERFILE
 build_image() {
   local options=(--no-cache)
   # Podman keeps the health check only in Docker's format.
-  [[ $engine != */podman ]] || options+=(--format docker)
+  [[ $engine != podman ]] || options+=(--format docker)
   "$engine" build "${options[@]}" -f "$2" -t "$1" "$to"
   "$engine" save "$1" | gzip >"$to/$1-image-$(uname -m).tar.gz"
 }
@@ -61,7 +70,8 @@ fi
 for machine; do
   [[ $machine == x86_64 || $machine == aarch64 ]] || fail "$machine is not x86_64 or aarch64"
 done
-[[ " $* " != *" $(uname -m) "* ]] || engine=$(command -v docker || command -v podman) || fail "the images need docker or podman: install one"
+[[ " $* " != *" $(uname -m) "* ]] || engine=$(working_engine) ||
+  fail "the images need docker or podman, and neither \`docker info\` nor \`podman info\` succeeds: install or start one"
 other=$(find "$to" -name 'tidewire*[0-9].[0-9]*' ! -name "*[-_]$version[-_]*" -print -quit)
 [[ -z $other ]] || fail "$other is not of version $version: empty its folder first"
 
