@@ -275,8 +275,9 @@ pub(crate) fn place_of(finding: &Finding) -> AlertPlace {
 
 /// `fields` are separated by commas, and each has its machine's tags before it.
 fn place(point: &str, tags: &str, table: String, fields: &str) -> AlertPlace {
-    let own_fields = fields.strip_prefix(&format!("{tags}/")).filter(|_| !tags.is_empty());
-    let leading_field = own_fields.unwrap_or(fields).split_terminator(", ").next();
+    let prefix = if tags.is_empty() { String::new() } else { format!("{tags}/") };
+    let unprefixed = fields.strip_prefix(&prefix).unwrap_or(fields);
+    let leading_field = unprefixed.split_terminator(", ").next();
 
     let mut series = Labels::new();
     for (tag, value) in read_tags(tags).unwrap_or_default() {

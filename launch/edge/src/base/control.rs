@@ -135,7 +135,7 @@ pub struct TopicReport {
 }
 
 /// Zeros are left out of the messages.
-fn is_zero<T: Default + PartialEq>(value: &T) -> bool {
+pub(crate) fn is_zero<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 

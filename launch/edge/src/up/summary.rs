@@ -63,12 +63,8 @@ pub struct TopicCounts {
     pub has_uploads: bool,
     /// The samples that a bridge has handed over to the recording but not written onto the bus,
     /// since they had expired or arrived while it stopped. `queried` may include them.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "crate::base::control::is_zero")]
     pub unpublished: u64,
-}
-
-fn is_zero(count: &u64) -> bool {
-    *count == 0
 }
 
 impl TopicCounts {
