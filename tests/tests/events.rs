@@ -281,6 +281,28 @@ fn decimals_stay_exact_through_rules_and_in_a_tier() {
 }
 
 #[test]
+fn a_feed_with_more_places_than_its_history_is_not_rounded() {
+    for options in [&["--exact", "price"][..], &["--exact", "price", "--events"]] {
+        let folder = Folder(scratch());
+        folder.import(&[(1, "1.08")], options).succeeds();
+        let server = Server::serve(&folder.dir());
+        let line = |ms: u32, price: &str| format!("t price={price} 176725800000{ms}000000\n");
+
+        // The rows are out of order, and one has no price.
+        let feed = [line(4, "1.085"), line(2, "-1.0851"), "t size=1 1\n".into(), line(3, "1.5")];
+        server.write_lines(feed.concat());
+        server.write_lines(line(5, "1.07512"));
+        server.write_lines(line(6, "0.30000000000000004"));
+        let expected = "1.08000 -1.08510 1.50000 1.08500 1.07512 0.30000";
+        let query = "SELECT price FROM t WHERE price IS NOT NULL ORDER BY time";
+        assert_eq!(server.sql(query).replace('\n', " "), expected);
+
+        drop(server);
+        assert_eq!(query_column(&folder.dir(), query), expected);
+    }
+}
+
+#[test]
 fn every_recorder_of_a_sharded_cluster_keeps_all_events() {
     let groups = Groups::start(&[("a", 1), ("b", 1)], &[]);
     let lines =

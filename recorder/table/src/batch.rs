@@ -81,7 +81,7 @@ pub struct Rows {
     pub(crate) times: Vec<i64>,
     pub(crate) columns: Vec<PendingColumn>,
     /// Decimals wait here until all rows are in, because their values determine their column.
-    decimals: Vec<PendingDecimals>,
+    pub(crate) decimals: Vec<PendingDecimals>,
     /// The name and the kind of each of `columns`.
     pub(crate) schema: BatchSchema,
     /// The index of the column that was requested last, from which the next request is guessed.

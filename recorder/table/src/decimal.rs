@@ -12,13 +12,19 @@ use std::sync::Arc;
 
 use tidewire_text::Decimal;
 
+use crate::batch::{Batch, Rows};
 use crate::cells::{Cells, Kind, Texts, Value, Values};
+use crate::pending::PendingCells;
 use crate::schema::Column;
 
 const MAX_DIGITS: u8 = Decimal::MAX_DIGITS;
 
 /// Up to this scale, a field keeps room for every 64-bit integer.
 const MAX_GROWN_SCALE: u8 = 18;
+
+/// Floats raise the scale only up to this. One with more places was probably computed, as
+/// 0.30000000000000004 is, and its scale would leave no digits for a product.
+const MAX_SCALE_OF_FLOATS: u8 = 9;
 
 /// SQL's `DECIMAL(precision, scale)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -199,6 +205,69 @@ impl PendingDecimals {
         let valid = self.valid.contains(&false).then_some(self.valid);
         Some((Column { name, kind: values.kind() }, Cells { values, valid }))
     }
+}
+
+impl Batch {
+    /// Raises the scale of each decimal field that gets floats with more places. Line protocol has
+    /// no decimals, and SQL would otherwise round such floats.
+    #[doc(hidden)]
+    pub fn widen_decimals(&mut self) {
+        for rows in &mut self.tables {
+            if rows.table.schema.read().has_special_columns() {
+                rows.widen_decimals();
+            }
+        }
+    }
+}
+
+impl Rows {
+    /// A scale is stored with a column's values, so the float with the most places becomes a decimal.
+    fn widen_decimals(&mut self) {
+        self.cancel();
+        self.finish_decimals();
+        for index in 0..self.columns.len() {
+            let column = self.schema.column(index);
+            if column.kind != Kind::Float {
+                continue;
+            }
+            let Some(ty) = self.table.schema.read().decimal(&column.name) else { continue };
+            let Some((row, value)) = finest_float(&self.columns[index].cells, ty.scale) else {
+                continue;
+            };
+
+            let mut widened = PendingDecimals::new(&column.name, ty, Some(ty));
+            if widened.put(row, value).is_ok() {
+                self.decimals.push(widened);
+                self.columns[index].cells.remove(row);
+            }
+        }
+        self.finish_decimals();
+    }
+}
+
+/// The row and the value of the float that has the most places, if it has more than `scale` and at
+/// most [`MAX_SCALE_OF_FLOATS`].
+fn finest_float(floats: &PendingCells, mut scale: u8) -> Option<(usize, Decimal)> {
+    let mut finest = None;
+    for position in floats.positions() {
+        let Some(Value::Float(number)) = floats.stored().get(position.cell) else { continue };
+        // This spares nearly all floats the search for their digits.
+        if has_places(number, scale) || !has_places(number, MAX_SCALE_OF_FLOATS) {
+            continue;
+        }
+        let Some(value) = Decimal::from_f64(number) else { continue };
+        if value.scale > scale && value.scale <= MAX_SCALE_OF_FLOATS {
+            scale = value.scale;
+            finest = Some((position.row, value));
+        }
+    }
+    finest
+}
+
+/// Whether a float stays the same when it is rounded to so many decimal places.
+fn has_places(number: f64, places: u8) -> bool {
+    let factor = 10f64.powi(places.into());
+    (number * factor).round() / factor == number
 }
 
 #[cfg(test)]

@@ -135,6 +135,15 @@ impl PendingCells {
         }
     }
 
+    /// Removes the value of one row.
+    pub fn remove(&mut self, row: usize) {
+        let all = self.make_dense();
+        let mut rest = Self::new(all.kind());
+        rest.append(0, all, 0..row);
+        rest.append(row + 1, all, row + 1..all.len());
+        *self = rest;
+    }
+
     /// Removes the values of all but the first `row_count` rows.
     #[inline]
     pub fn truncate(&mut self, row_count: usize) {

@@ -123,6 +123,7 @@ impl Store {
                 hook.pass(held_back, self, &mut batch)?;
             }
         }
+        batch.widen_decimals();
         self.number_events(&mut batch);
         Ok(batch)
     }
