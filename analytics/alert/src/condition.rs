@@ -40,6 +40,11 @@ impl Condition {
     }
 }
 
+/// The words of an expression. The names of its columns are among them.
+pub(crate) fn words(expression: &str) -> impl Iterator<Item = &str> {
+    expression.split(|c: char| !c.is_alphanumeric() && c != '_')
+}
+
 /// A type with a member for each column.
 fn row_type(type_name: &str, columns: &[Column]) -> TypeDescriptor {
     let members = columns.iter().enumerate().map(|(id, column)| Member {

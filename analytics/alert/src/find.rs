@@ -10,11 +10,11 @@ use serde_json::{Map, Value};
 use tidewire_filter::FilterError;
 
 use crate::alert::{Labels, NAME_LABEL, SUMMARY};
-use crate::condition::Condition;
+use crate::condition::{Condition, words};
 use crate::error::EvaluationError;
 use crate::hold::Evidence;
 use crate::notification::AlertPlace;
-use crate::result::{ColumnKind, ResultSet};
+use crate::result::{Column, ColumnKind, ResultSet};
 use crate::rules::{MissingPolicy, Rule};
 use crate::template::format_value;
 
@@ -123,9 +123,22 @@ fn compile_condition(
     text: &str,
     result: &ResultSet,
 ) -> Result<Condition, EvaluationError> {
-    Condition::new(text, "result", &result.columns).map_err(|error| {
+    Condition::new(text, "result", &columns_as_written(text, result)).map_err(|error| {
         EvaluationError::InvalidCondition { key, explanation: explain(&error, result) }
     })
+}
+
+/// The columns of a result, with the capitals that a condition gives them.
+fn columns_as_written(condition: &str, result: &ResultSet) -> Vec<Column> {
+    let mut columns = result.columns.clone();
+    for word in words(condition) {
+        let Some(index) = result.column(word) else { continue };
+        // Beside the column's own name, the word is part of a text, as in `state = 'State'`.
+        if words(condition).all(|other| other != columns[index].name) {
+            word.clone_into(&mut columns[index].name);
+        }
+    }
+    columns
 }
 
 /// Puts an error in a condition on one line, with its remedies.
@@ -246,7 +259,6 @@ mod tests {
 
     use super::*;
     use crate::Rules;
-    use crate::result::Column;
 
     fn result(rows: &[Value]) -> ResultSet {
         let column = |name: &str, kind| Column { name: name.into(), kind };
@@ -303,6 +315,18 @@ mod tests {
             by_id[2].annotations[SUMMARY],
             "hot, point = p2, a.unit = nothing, celsius = 99"
         );
+    }
+
+    #[test]
+    fn a_rule_may_keep_the_capitals_that_sql_takes_from_an_alias() {
+        let result = result(&[json!(["Point", "C", 91.0, 1]), json!(["p2", "C", 20.0, 2])]);
+        let hot = found("when: Celsius > 90, by: ID, text: '{Celsius} C'", &result).unwrap();
+        assert_eq!(hot.len(), 1);
+        assert_eq!((&*hot[0].labels["id"], &*hot[0].annotations[SUMMARY]), ("1", "91 C"));
+
+        // A text in the condition names no column.
+        assert_eq!(found("when: point = 'Point'", &result).unwrap().len(), 1);
+        assert_eq!(found("when: point = 'Point' AND ID = 1", &result).unwrap().len(), 1);
     }
 
     #[test]

@@ -36,9 +36,11 @@ pub(crate) enum ColumnKind {
 }
 
 impl ResultSet {
-    /// The index of the column with this name.
+    /// The index of the column with this name. SQL turns `AS tempC` into `tempc`, so a name with
+    /// capitals also finds the column without them.
     pub fn column(&self, name: &str) -> Option<usize> {
-        self.columns.iter().position(|column| column.name == name)
+        let position = |name: &str| self.columns.iter().position(|column| column.name == name);
+        position(name).or_else(|| position(&name.to_lowercase()))
     }
 
     /// The names of the columns, for errors.

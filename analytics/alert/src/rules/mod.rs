@@ -19,6 +19,7 @@ use tidewire_query::outline::Outline;
 use tidewire_yaml::{Problem, Source, Unreadable};
 
 use crate::alert::Labels;
+use crate::condition::words;
 use crate::error::RulesError;
 use crate::template::Template;
 
@@ -181,7 +182,7 @@ impl Rule {
     /// The words of its conditions, among which are the columns that it tests.
     pub fn words_of_when(&self) -> impl Iterator<Item = &str> {
         let conditions = self.when.iter().chain(&self.resolve_when);
-        conditions.flat_map(|when| when.split(|c: char| !c.is_alphanumeric() && c != '_'))
+        conditions.flat_map(|when| words(when))
     }
 
     /// The topic whose anomalies it reads.
