@@ -165,5 +165,9 @@ fn change_hint(verb: &str) -> &'static str {
         return "\n  hint: to correct history, send the statement to a server with POST /query, as \
                 `tidewire query --server URL` does";
     }
+    if verb.starts_with("DROP") {
+        return "\n  hint: to drop a table, send InfluxQL's `DROP MEASUREMENT name` to a server with \
+                POST /query";
+    }
     ""
 }
