@@ -24,7 +24,10 @@ pub const EVERYDAY_OPTIONS: [(&str, &str); 19] = [
     ("record", "dir exclude for ros http alerts keep max-size domain types"),
     ("replay", "dir rate loop topics exclude from to clock ros domain"),
     ("rules test", "dir table tags rows"),
-    ("serve", "dir http alerts keep max-size events mqtt pattern mapping tag-member zone username"),
+    (
+        "serve",
+        "dir http alerts keep max-size events mqtt pattern mapping tag-member zone username password-file",
+    ),
     ("sim arm", "point faults for domain"),
     ("sim csv", "topic point rate loop domain"),
     ("sim gateway", "rate point faults for domain"),
