@@ -5,7 +5,8 @@
 #                                     released_tests without_rustdds tutorial edge_packages edge_container arm arm_16k arm_fleet
 #                                     arm_full soaks [default: all]
 # TIDEWIRE_BINARY names a binary that `container`, `kubernetes`, `upgrade`, `arm` and `arm_16k` take instead of building one. These
-# variables do the same for the builds of deploy/portable.sh: TIDEWIRE_EDGE_X86_64, TIDEWIRE_EDGE_AARCH64 and TIDEWIRE_AARCH64.
+# variables do the same for the builds of deploy/portable.sh: TIDEWIRE_X86_64, TIDEWIRE_AARCH64, TIDEWIRE_EDGE_X86_64 and
+# TIDEWIRE_EDGE_AARCH64.
 # TIDEWIRE_RELEASES limits `released`, `upgrade` and `released_tests` to some of the releases' commits.
 # docs/development/testing.md says what each step checks and needs.
 set -euo pipefail
@@ -120,11 +121,14 @@ installed() {
   install_commit HEAD "$work/installed"
   no_assertions "$work/installed/bin/tidewire"
   demo installed/bin/tidewire
+  # Later steps take this binary, instead of compiling the same sources again.
+  TIDEWIRE_BINARY=${TIDEWIRE_BINARY:-$work/installed/bin/tidewire}
 }
 
 packages() {
-  build
-  deploy/package.sh "$binary" packages >"$work/packed"
+  portable_binary tidewire x86_64
+  is_portable x86_64 "$portable"
+  deploy/package.sh "$portable" packages >"$work/packed"
   mkdir "$work/tar" "$work/deb"
   tar -C "$work/tar" -xzf "$(grep '\.tar\.gz$' "$work/packed")"
   dpkg-deb -x "$(grep '\.deb$' "$work/packed")" "$work/deb"
@@ -231,7 +235,7 @@ arm_full() {
 }
 
 wheel() {
-  deploy/wheel.sh build packages
+  deploy/portable.sh x86_64 deploy/wheel.sh build packages --compatibility manylinux_2_28
   python3 -m zipfile -e packages/tidewire-*.whl "$work/wheel"
   no_assertions "$work"/wheel/tidewire/_native*.so
   # The tests run the Rust examples beside their twins.
@@ -249,7 +253,6 @@ without_cyclone() {
   "$binary" topic list --dds cyclone 2>"$work/printed" || code=$?
   [[ $code == 2 ]] && grep -q 'no cyclone backend.*--features cyclone' "$work/printed" || fail "--dds cyclone: $(cat "$work/printed")"
   .ci/test.sh -p tidewire-bus security::
-  build
 }
 
 # Sets $old to the binary of a release, which is built once. TIDEWIRE_RELEASED may name that of the last release.
@@ -340,9 +343,10 @@ tests_of_release() {
 }
 
 soaks() {
-  build -p tidewire-soak
-  .ci/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" --for 180
-  .ci/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" day
+  deploy/portable.sh x86_64 cargo build --locked --profile demo -p tidewire -p tidewire-soak
+  local soak=$CARGO_TARGET_DIR/x86_64-unknown-linux-gnu/demo/tidewire-soak
+  .ci/isolate.sh "$soak" --for 180
+  .ci/isolate.sh "$soak" day
 }
 
 (($#)) || set -- program without_rustdds tutorial installed packages container kubernetes wheel without_cyclone released upgrade \
