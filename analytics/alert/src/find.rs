@@ -201,10 +201,12 @@ fn finding(
         }
     }
 
-    // A placeholder names a column, or else a label.
+    // A placeholder names a column, or else a label, or else a column without its capitals.
     let look_up = |name: &str| match result.column(name) {
-        Some(index) => Some(row[index].clone()),
-        None => labels.get(name).cloned().map(Value::String),
+        Some(index) if result.columns[index].name == name || !labels.contains_key(name) => {
+            Some(row[index].clone())
+        }
+        _ => labels.get(name).cloned().map(Value::String),
     };
     let mut annotations: Labels = rule
         .annotations
@@ -323,6 +325,9 @@ mod tests {
         let hot = found("when: Celsius > 90, by: ID, text: '{Celsius} C'", &result).unwrap();
         assert_eq!(hot.len(), 1);
         assert_eq!((&*hot[0].labels["id"], &*hot[0].annotations[SUMMARY]), ("1", "91 C"));
+
+        let labelled = found("labels: {Point: north}, text: '{Point} {point}'", &result).unwrap();
+        assert!(labelled.iter().any(|found| found.annotations[SUMMARY] == "north p2"));
 
         // A text in the condition names no column.
         assert_eq!(found("when: point = 'Point'", &result).unwrap().len(), 1);
