@@ -92,6 +92,8 @@ choose_rustc
 # setting names the target, and the linker is one of the flags, which cargo keeps from them.
 suffix=${target//-/_}
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target} CARGO_BUILD_TARGET=$target
+# For the machine that the build runs on, such a setting also reaches the build scripts' own dependencies. So that build shares none.
+[[ $machine != "$(uname -m)" ]] || export CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR/portable
 export RUSTFLAGS="${RUSTFLAGS:-} -C linker=$tool-gcc"
 export "CC_$suffix=$tool-gcc" "CXX_$suffix=$tool-g++" "AR_$suffix=$tool-ar"
 export "BINDGEN_EXTRA_CLANG_ARGS_$suffix=--sysroot=$sysroot"
