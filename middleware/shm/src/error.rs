@@ -122,7 +122,7 @@ pub enum ShmError {
         topic: String,
         /// `max_blocking_time` of the writer.
         waited: Duration,
-        /// Readers that missed this sample.
+        /// At least so many readers missed this sample.
         readers: usize,
     },
     /// The reader holds more samples than may be on loan.

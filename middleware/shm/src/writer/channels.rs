@@ -306,13 +306,13 @@ impl ShmWriter {
         meta: &SampleMeta,
         tally: &mut DeliveryTally,
     ) -> Result<(), ShmError> {
-        if channel.is_reliable() {
-            tally.timed_out += self.wait_until_mapped(channel);
-        }
+        let unmapped = if channel.is_reliable() { self.wait_until_mapped(channel) } else { 0 };
         let expected = self.routes.reader_count_on(channel);
         let Some(port) = &mut self.ports[channel.index()] else { return Ok(()) };
         let sent = port.send(meta)?;
-        tally.timed_out += sent.timed_out;
+        // A reader that has stopped between mapping the publisher and reporting it is in both
+        // counts, so their sum could be too high.
+        tally.timed_out += unmapped.max(sent.timed_out);
 
         // iceoryx2 does not count receivers when one of them failed.
         let readers =

@@ -370,33 +370,58 @@ impl std::fmt::Debug for ShmWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ShmDomain, ShmOptions};
+    use crate::{ShmDomain, ShmOptions, ShmReader};
 
-    #[test]
-    fn a_wait_for_memory_does_not_shorten_the_blocking_time_of_the_next_write() {
-        let root = tempfile::tempdir().unwrap();
-        let options = ShmOptions { root: Some(root.path().join("shm")), ..ShmOptions::default() };
+    const PAYLOAD: [u8; 8] = [0, 1, 0, 0, 42, 0, 0, 0];
+
+    fn meta(sequence: u64) -> SampleMeta {
+        SampleMeta { writer: Guid([1; 16]), sequence, ..SampleMeta::default() }
+    }
+
+    /// A RELIABLE writer, and a reader that has taken its first three samples.
+    fn matched_pair(root: &std::path::Path) -> (ShmDomain, ShmWriter, ShmReader) {
+        let options = ShmOptions { root: Some(root.join("shm")), ..ShmOptions::default() };
         let domain = ShmDomain::join(7, [1; 12], "plant/pump1", &options).unwrap();
         let mut spec = EndpointSpec::new("counts", "Count", false);
         let max_blocking_time = tidewire_qos::Duration::from_millis(300);
         spec.qos.reliability = Reliability::Reliable { max_blocking_time };
         let mut writer = domain.writer(&spec, Guid([1; 16])).unwrap();
         let mut reader = domain.reader(&spec, Guid([2; 16])).unwrap();
-        let meta =
-            |sequence| SampleMeta { writer: Guid([1; 16]), sequence, ..SampleMeta::default() };
-        let payload = [0, 1, 0, 0, 42, 0, 0, 0];
 
         // Once the reader has mapped the publisher, writes take the fast path.
         for sequence in 1..=3 {
-            writer.send(&meta(sequence), &payload).unwrap();
+            writer.send(&meta(sequence), &PAYLOAD).unwrap();
             assert!(reader.take().unwrap().is_some());
         }
+        (domain, writer, reader)
+    }
+
+    #[test]
+    fn a_reader_that_stops_before_it_reports_its_mapping_is_counted_once() {
+        let root = tempfile::tempdir().unwrap();
+        let (_domain, mut writer, _reader) = matched_pair(root.path());
+        let first_missed =
+            (4..).find(|&sequence| writer.send(&meta(sequence), &PAYLOAD).is_err()).unwrap();
+
+        // To the writer, it now looks as if the reader's report had never come.
+        for port in writer.ports.iter_mut().flatten() {
+            port.is_mapped = false;
+            port.generation = u64::MAX;
+        }
+        let error = writer.send(&meta(first_missed + 1), &PAYLOAD).unwrap_err();
+        assert!(matches!(error, ShmError::WriteTimeout { readers: 1, .. }), "{error}");
+    }
+
+    #[test]
+    fn a_wait_for_memory_does_not_shorten_the_blocking_time_of_the_next_write() {
+        let root = tempfile::tempdir().unwrap();
+        let (_domain, mut writer, _reader) = matched_pair(root.path());
 
         // This write uses up its time as a wait for a chunk does, and finds no queue full.
         while !writer.backpressure.has_timed_out() {
             std::thread::sleep(Duration::from_millis(10));
         }
-        writer.send(&meta(4), &payload).unwrap();
+        writer.send(&meta(4), &PAYLOAD).unwrap();
         assert!(!writer.backpressure.has_timed_out());
     }
 }
