@@ -114,14 +114,14 @@ impl DdsParticipant {
     /// Moves received samples to their sinks before a thread waits. Later arrivals notify the
     /// waiters.
     pub fn poll_before_wait(&self) {
-        self.state.dequeue_each(|inbox| inbox.poll_before_wait(&self.state, self.prefix()));
+        self.state.dequeue_each(|inbox| inbox.poll_before_wait(&self.state));
     }
 
     /// Moves received samples to their sinks after a thread was woken. Later arrivals may not
     /// notify: the next wait or poll finds them, or else the receive thread soon does.
     pub fn poll_after_wait(&self) {
         for inbox in self.state.queued() {
-            inbox.poll_after_wait(&self.state, self.prefix());
+            inbox.poll_after_wait(&self.state);
         }
     }
 
@@ -192,6 +192,7 @@ impl DdsParticipant {
         let delivery = ReaderDelivery {
             reader,
             context,
+            own_prefix: guid.prefix(),
             topic: spec.topic.clone(),
             type_name: spec.type_name.clone(),
             cache_size,

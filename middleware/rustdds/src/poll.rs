@@ -5,8 +5,8 @@
 //! and once a second in any case. And it keeps dropped writers alive while they *linger*, so that
 //! their readers can take the last samples.
 //!
-//! IMPORTANT: discovery is brought up to date before every drain, since a sample's type is checked
-//! against what is known of its writer.
+//! A sample's type is checked against what is known of its writer. So discovery is brought up to
+//! date before a drain, and again if that has parked samples.
 
 use std::collections::HashMap;
 use std::io;
@@ -49,7 +49,7 @@ pub(crate) enum ReceiveCommand {
     RemoveReader(usize),
     /// Samples may have arrived that no application thread is going to take.
     Drain(usize),
-    /// An application thread has set samples aside, since their writer was not discovered yet.
+    /// Samples were set aside, since their writer was not discovered yet.
     DeliverParked(usize),
     Linger(LingeringWriter),
     Stop,
@@ -186,12 +186,11 @@ impl ReceiveLoop<'_> {
             self.update_discovery();
         }
 
-        let discovered = &self.participant.discovered;
         for command in pending {
             match command {
                 ReceiveCommand::AddReader(token, inbox) => {
                     // The first drain also arms the reader's notifier.
-                    inbox.drain_on_receive_thread(discovered);
+                    inbox.drain_on_receive_thread(&self.participant);
                     self.readers.insert(token, inbox);
                 }
                 ReceiveCommand::RemoveReader(token) => {
@@ -200,14 +199,10 @@ impl ReceiveLoop<'_> {
                 }
                 ReceiveCommand::Drain(token) => {
                     if let Some(inbox) = self.readers.get(&token) {
-                        inbox.drain_on_receive_thread(discovered);
+                        inbox.drain_on_receive_thread(&self.participant);
                     }
                 }
-                ReceiveCommand::DeliverParked(token) => {
-                    if let Some(inbox) = self.readers.get(&token) {
-                        inbox.deliver_parked(discovered);
-                    }
-                }
+                ReceiveCommand::DeliverParked(token) => self.deliver_parked(token),
                 ReceiveCommand::Linger(writer) => self.lingering.push(writer),
                 ReceiveCommand::Stop => {
                     self.wait_for_lingering();
@@ -218,12 +213,20 @@ impl ReceiveLoop<'_> {
         ControlFlow::Continue(())
     }
 
+    fn deliver_parked(&mut self, token: usize) {
+        let Some(inbox) = self.readers.get(&token).cloned() else { return };
+        // RustDDS reports a writer before its first sample, so this update covers these writers.
+        let writers = inbox.parked_writers(&self.participant);
+        self.update_discovery();
+        inbox.deliver_parked(writers, &self.participant);
+    }
+
     /// Takes over the readers to which application threads have not come back in time.
     fn on_timer(&mut self) {
         self.participant.timer.acknowledge_expiry();
         self.update_discovery();
         for inbox in self.readers.values() {
-            inbox.drain_if_unarmed(&self.participant.discovered);
+            inbox.drain_if_unarmed(&self.participant);
         }
     }
 
@@ -232,7 +235,7 @@ impl ReceiveLoop<'_> {
         // This finds the samples that RustDDS has released without a notification.
         for inbox in self.readers.values() {
             inbox.notifier.force_check();
-            inbox.drain_on_receive_thread(&self.participant.discovered);
+            inbox.drain_on_receive_thread(&self.participant);
         }
         self.participant.reassembler.tick();
     }
@@ -277,7 +280,7 @@ impl ReceiveLoop<'_> {
             }
             DdsEvent::WriterFound(_) | DdsEvent::EndpointLost(_) | DdsEvent::ParticipantLost(_) => {
                 for inbox in self.readers.values() {
-                    inbox.forget_type_checks(event, &participant.discovered);
+                    inbox.forget_type_checks(event, participant);
                 }
             }
             _ => {}

@@ -291,6 +291,24 @@ fn another_type_on_the_same_topic_is_not_delivered() {
     assert_eq!(sink.samples()[0].writer, mine.guid());
 }
 
+/// Makes the discovery of a writer on `topic` block the receive thread of `subscriber` for as long as
+/// `gate` is locked. The flag is set once that thread has reached the gate.
+fn gate_discovery(
+    subscriber: &DdsParticipant,
+    topic: &'static str,
+    gate: Arc<Mutex<()>>,
+) -> Arc<AtomicBool> {
+    let held = Arc::new(AtomicBool::new(false));
+    let is_held = held.clone();
+    subscriber.observe(move |event| {
+        if matches!(event, DdsEvent::WriterFound(found) if found.topic == topic) {
+            is_held.store(true, Ordering::Release);
+            drop(gate.lock());
+        }
+    });
+    held
+}
+
 /// Blocks the receive thread of `subscriber` in a discovery event for as long as `gate` is locked.
 /// Returns the writer of `publisher` that caused the event.
 fn hold_receive_thread(
@@ -298,14 +316,7 @@ fn hold_receive_thread(
     subscriber: &DdsParticipant,
     gate: Arc<Mutex<()>>,
 ) -> DdsWriter {
-    let held = Arc::new(AtomicBool::new(false));
-    let is_held = held.clone();
-    subscriber.observe(move |event| {
-        if matches!(event, DdsEvent::WriterFound(found) if found.topic == "hold") {
-            is_held.store(true, Ordering::Release);
-            drop(gate.lock());
-        }
-    });
+    let held = gate_discovery(subscriber, "hold", gate);
     let writer = publisher.writer(&EndpointSpec::new("hold", "T", false)).unwrap();
     until("the receive thread to be held", || held.load(Ordering::Acquire));
     writer
@@ -349,4 +360,44 @@ fn a_poller_needs_no_receive_thread_and_leaves_unknown_writers_to_it() {
     drop(closed);
     until("the stranger's sample to be checked", || reader.foreign() == 1);
     assert_eq!(sink.len(), 1);
+}
+
+#[test]
+fn a_writer_that_appears_just_before_a_drain_has_its_type_checked() {
+    // Nothing tells when a message has reached a participant whose receive thread is held.
+    let let_arrive = || std::thread::sleep(Duration::from_millis(500));
+    let write = |writer: &DdsWriter| {
+        writer.write(payload(XCDR1_LE, &[0; 4]), KeyHash::default(), 0).unwrap();
+    };
+    let (publisher, subscriber) = participant_pair(41);
+    let mut spec = EndpointSpec::new("late", "T", false);
+    spec.qos = Qos::reliable();
+    let sink = Arc::new(CollectingSink::default());
+    let reader = subscriber.reader(&spec, sink.clone()).unwrap();
+    let writer = publisher.writer(&spec).unwrap();
+    wait_for_reader(&writer);
+    until("the reader's match", || !reader.matched().is_empty());
+
+    // A sample and an event queue up, so that the thread updates discovery and then drains.
+    let [first_gate, second_gate] = [(); 2].map(|()| Arc::new(Mutex::new(())));
+    let first_closed = first_gate.lock();
+    let second_closed = second_gate.lock();
+    let is_updating = gate_discovery(&subscriber, "second", second_gate.clone());
+    let _first = hold_receive_thread(&publisher, &subscriber, first_gate.clone());
+    write(&writer);
+    let _second = publisher.writer(&EndpointSpec::new("second", "T", false)).unwrap();
+    let_arrive();
+    drop(first_closed);
+    until("the update before the drain", || is_updating.load(Ordering::Acquire));
+
+    // This writer comes too late for that update, and its sample in time for the drain.
+    spec.type_name = "Other".into();
+    let stranger = publisher.writer(&spec).unwrap();
+    wait_for_reader(&stranger);
+    write(&stranger);
+    let_arrive();
+    drop(second_closed);
+
+    until("both samples", || sink.len() + reader.foreign() as usize == 2);
+    assert_eq!((sink.len(), reader.foreign()), (1, 1));
 }

@@ -1,11 +1,11 @@
 //! Moves a reader's samples from RustDDS to its sink, and drops those of the wrong type.
 //!
 //! RustDDS matches endpoints by the name of their topic alone, so each writer's type is checked
-//! here, against what discovery says. Only the receive thread handles discovery. An application
-//! thread may therefore find a sample whose writer is not known yet. It *parks* that sample for the
-//! receive thread, and all later ones with it, to keep their order.
+//! here, against what discovery says. Any thread may find a sample whose writer's discovery event is
+//! still queued. It *parks* that sample, and all later ones with it, to keep their order. The receive
+//! thread then handles the queued events, and delivers what is parked.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -18,15 +18,6 @@ use crate::cache::CacheSize;
 use crate::payload::{DecodeContext, is_evicted};
 use crate::reader::RustDdsReader;
 
-#[derive(Clone, Copy)]
-pub(super) enum DrainingThread {
-    Receive,
-    /// A thread that polls or waits, with the GUID prefix of the reader's participant.
-    Application {
-        own_prefix: Prefix,
-    },
-}
-
 pub(super) struct DrainOutcome {
     /// Whether RustDDS had samples. Those that were parked before do not count.
     pub has_new_samples: bool,
@@ -37,6 +28,8 @@ pub(super) struct DrainOutcome {
 pub(crate) struct ReaderDelivery {
     pub reader: RustDdsReader,
     pub context: Arc<DecodeContext>,
+    /// The GUID prefix of the reader's participant.
+    pub own_prefix: Prefix,
     pub topic: String,
     pub type_name: String,
     pub cache_size: CacheSize,
@@ -54,12 +47,29 @@ impl ReaderDelivery {
         !self.parked.is_empty()
     }
 
+    pub(super) fn parked_writers(&self) -> HashSet<Guid> {
+        self.parked.iter().map(|sample| sample.writer).collect()
+    }
+
+    /// Lets the samples of those `writers` pass that discovery does not know, as when they have left
+    /// already. Discovery must have been updated since a sample of each was parked.
+    pub(super) fn accept_unknown(
+        &mut self,
+        writers: HashSet<Guid>,
+        discovered: &Mutex<Discovered>,
+    ) {
+        for writer in writers {
+            if !self.can_check_type(&writer, discovered) {
+                self.type_checks.insert(writer, true);
+            }
+        }
+    }
+
     /// Delivers the parked samples and all that RustDDS has received. It also tries to arm `waker`,
     /// if given, for the next arrival.
     pub(super) fn drain(
         &mut self,
         discovered: &Mutex<Discovered>,
-        thread: DrainingThread,
         waker: Option<&Waker>,
     ) -> DrainOutcome {
         let mut batch = std::mem::take(&mut self.parked);
@@ -77,7 +87,7 @@ impl ReaderDelivery {
 
         // A fragmented sample may have been evicted for lack of memory before it was taken.
         for sample in batch.into_iter().filter(|sample| !is_evicted(&sample.payload)) {
-            if self.has_parked() || !self.can_check_type(&sample.writer, thread, discovered) {
+            if self.has_parked() || !self.can_check_type(&sample.writer, discovered) {
                 self.parked.push(sample);
             } else if self.check_type(&sample.writer, discovered) {
                 self.context.sink.deliver(sample);
@@ -89,15 +99,9 @@ impl ReaderDelivery {
         DrainOutcome { has_new_samples: new_count > 0, is_armed }
     }
 
-    fn can_check_type(
-        &self,
-        writer: &Guid,
-        thread: DrainingThread,
-        discovered: &Mutex<Discovered>,
-    ) -> bool {
-        let DrainingThread::Application { own_prefix } = thread else { return true };
+    fn can_check_type(&self, writer: &Guid, discovered: &Mutex<Discovered>) -> bool {
         self.type_checks.contains_key(writer)
-            || writer.prefix() == own_prefix
+            || writer.prefix() == self.own_prefix
             || discovered.lock().writer_type(writer).is_some()
     }
 

@@ -8,25 +8,25 @@
 //! *drain request*. Whoever holds the lock checks for a request after unlocking, and drains again.
 //!
 //! RustDDS reports an arrival by *firing* the reader's notifier, which then has to be *re-armed*.
-//! An application thread *parks* the samples of a writer that is not discovered yet, since only the
-//! receive thread handles discovery. See `docs/decisions/0011-rustdds-wakers.md`.
+//! Each thread *parks* the samples of a writer that is not discovered yet, until the receive thread
+//! has brought discovery up to date. See `docs/decisions/0011-rustdds-wakers.md`.
 
 mod delivery;
 
+use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::task::Waker;
 
 use parking_lot::Mutex;
-use tidewire_transport::Prefix;
+use tidewire_idl::Guid;
 use tidewire_transport::dds::{DdsEvent, Discovered};
 
 use crate::failure::BackendFailure;
 use crate::notifier::{Notifier, Siblings};
 use crate::poll::ReceiveCommand;
 use crate::state::ParticipantState;
-use delivery::DrainingThread;
 pub(crate) use delivery::ReaderDelivery;
 
 /// When to re-arm a notifier that has fired.
@@ -73,10 +73,10 @@ impl Inbox {
     ///
     /// If the receive thread waited for the lock, pollers would have to hand it over and then stall
     /// until that thread gets a CPU. That takes milliseconds when pollers occupy all cores.
-    pub fn drain_on_receive_thread(&self, discovered: &Mutex<Discovered>) {
+    pub fn drain_on_receive_thread(&self, participant: &ParticipantState) {
         self.request_drain();
         while let Some(mut delivery) = self.delivery.try_lock() {
-            self.drain_locked(&mut delivery, discovered, DrainingThread::Receive, Rearm::Now);
+            self.drain_and_report_parked(&mut delivery, participant);
             drop(delivery);
             if !self.has_drain_request() {
                 return;
@@ -85,29 +85,46 @@ impl Inbox {
     }
 
     /// Takes over on the receive thread if no other thread has re-armed the notifier.
-    pub fn drain_if_unarmed(&self, discovered: &Mutex<Discovered>) {
+    pub fn drain_if_unarmed(&self, participant: &ParticipantState) {
         if self.notifier.has_fired() {
-            self.drain_on_receive_thread(discovered);
+            self.drain_on_receive_thread(participant);
         }
     }
 
-    /// Delivers the parked samples on the receive thread. No other thread can, so this waits for
-    /// the lock.
-    pub fn deliver_parked(&self, discovered: &Mutex<Discovered>) {
-        self.drain_locked(
-            &mut self.delivery.lock(),
-            discovered,
-            DrainingThread::Receive,
-            Rearm::Now,
-        );
-        self.serve_drain_request(discovered);
+    /// The writers of the samples that are parked now.
+    pub fn parked_writers(&self, participant: &ParticipantState) -> HashSet<Guid> {
+        let writers = self.delivery.lock().parked_writers();
+        self.serve_drain_request(participant);
+        writers
+    }
+
+    /// Delivers the parked samples on the receive thread. It must have updated discovery since it
+    /// got `writers` from [`parked_writers`](Self::parked_writers).
+    pub fn deliver_parked(&self, writers: HashSet<Guid>, participant: &ParticipantState) {
+        // No other thread can deliver them, so this one waits for the lock.
+        let mut delivery = self.delivery.lock();
+        delivery.accept_unknown(writers, &participant.discovered);
+        self.drain_and_report_parked(&mut delivery, participant);
+        drop(delivery);
+        self.serve_drain_request(participant);
+    }
+
+    fn drain_and_report_parked(
+        &self,
+        delivery: &mut ReaderDelivery,
+        participant: &ParticipantState,
+    ) {
+        self.drain_locked(delivery, &participant.discovered, Rearm::Now);
+        if delivery.has_parked() {
+            participant.send(ReceiveCommand::DeliverParked(self.notifier.token()));
+        }
     }
 
     /// Forgets the checks of writers' types that a discovery event outdates. It runs on the receive
     /// thread.
-    pub fn forget_type_checks(&self, event: &DdsEvent, discovered: &Mutex<Discovered>) {
+    pub fn forget_type_checks(&self, event: &DdsEvent, participant: &ParticipantState) {
         self.delivery.lock().forget_type_checks(event);
-        self.serve_drain_request(discovered);
+        self.serve_drain_request(participant);
     }
 
     /// Wakes the threads that wait on the sink. It ignores drain requests, so it is only for a
@@ -118,47 +135,44 @@ impl Inbox {
 
     /// Drains on a polling thread, unless the lock is held. Returns whether all known samples were
     /// delivered.
-    pub fn poll(&self, participant: &ParticipantState, own_prefix: Prefix) -> bool {
+    pub fn poll(&self, participant: &ParticipantState) -> bool {
         self.notifier.note_poll();
-        self.drain_on_application_thread(participant, own_prefix, Rearm::Lazily)
+        self.drain_on_application_thread(participant, Rearm::Lazily)
     }
 
     /// Drains on a thread that is about to wait, or leaves that to the lock's holder.
-    pub fn poll_before_wait(&self, participant: &ParticipantState, own_prefix: Prefix) {
+    pub fn poll_before_wait(&self, participant: &ParticipantState) {
         self.notifier.mark_dequeued();
-        self.drain_for_waiter(participant, own_prefix, Rearm::Now);
+        self.drain_for_waiter(participant, Rearm::Now);
     }
 
     /// Drains on a thread that was woken, or leaves that to the lock's holder.
-    pub fn poll_after_wait(&self, participant: &ParticipantState, own_prefix: Prefix) {
-        self.drain_for_waiter(participant, own_prefix, Rearm::Lazily);
+    pub fn poll_after_wait(&self, participant: &ParticipantState) {
+        self.drain_for_waiter(participant, Rearm::Lazily);
     }
 
-    fn drain_for_waiter(&self, participant: &ParticipantState, own_prefix: Prefix, rearm: Rearm) {
+    fn drain_for_waiter(&self, participant: &ParticipantState, rearm: Rearm) {
         // A listener expects to run on the receive thread, which the notifier has woken for it.
         if self.notifier.has_listener() {
             return;
         }
         self.request_drain();
-        self.drain_on_application_thread(participant, own_prefix, rearm);
+        self.drain_on_application_thread(participant, rearm);
     }
 
     /// Returns whether all known samples were delivered.
     fn drain_on_application_thread(
         &self,
         participant: &ParticipantState,
-        own_prefix: Prefix,
         mut rearm: Rearm,
     ) -> bool {
-        let thread = DrainingThread::Application { own_prefix };
         loop {
             let Some(mut delivery) = self.delivery.try_lock() else { return false };
 
             // Once samples are parked, the reader is left to the receive thread.
             let had_parked = delivery.has_parked();
             if !had_parked {
-                let drain =
-                    || self.drain_locked(&mut delivery, &participant.discovered, thread, rearm);
+                let drain = || self.drain_locked(&mut delivery, &participant.discovered, rearm);
                 if catch_unwind(AssertUnwindSafe(drain)).is_err() {
                     participant.fail(BackendFailure::ReaderPanicked);
                     return false;
@@ -191,7 +205,6 @@ impl Inbox {
         &self,
         delivery: &mut ReaderDelivery,
         discovered: &Mutex<Discovered>,
-        thread: DrainingThread,
         rearm: Rearm,
     ) {
         // The request is cleared before the check for samples, so that a later one is not lost.
@@ -207,7 +220,7 @@ impl Inbox {
         }
 
         let waker = rearms.then_some(&self.waker);
-        let outcome = delivery.drain(discovered, thread, waker);
+        let outcome = delivery.drain(discovered, waker);
         if rearms && !outcome.is_armed {
             self.notifier.leave_fired();
         }
@@ -229,9 +242,9 @@ impl Inbox {
     }
 
     /// Drains for the threads that found the lock held by the receive thread.
-    fn serve_drain_request(&self, discovered: &Mutex<Discovered>) {
+    fn serve_drain_request(&self, participant: &ParticipantState) {
         if self.has_drain_request() {
-            self.drain_on_receive_thread(discovered);
+            self.drain_on_receive_thread(participant);
         }
     }
 }

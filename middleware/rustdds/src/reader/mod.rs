@@ -62,7 +62,7 @@ impl DdsReader {
     /// sink now has all received samples.
     pub fn pump(&self) -> bool {
         let Some(inbox) = self.inbox.upgrade() else { return false };
-        inbox.poll(&self.participant, self.guid.prefix())
+        inbox.poll(&self.participant)
     }
 
     /// Like [`pump`](Self::pump), but also finds samples for which RustDDS sent no notification.
