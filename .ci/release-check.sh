@@ -269,7 +269,11 @@ released_binary() {
 released() {
   for release in "${checked_releases[@]}"; do
     released_binary "$release"
-    CI=true TIDEWIRE_RELEASED=$old .ci/test.sh releases:: a_durable_bridge_of_the_last_release
+    # On loopback alone, the first release now and then misses a peer that also has a network. 31384402 has mended that since.
+    local on_loopback=meets_nodes_that_keep_to_loopback retries=0
+    [[ $release != "${RELEASES[0]}" ]] || retries=2
+    CI=true TIDEWIRE_RELEASED=$old .ci/test.sh --retries $retries $on_loopback
+    CI=true TIDEWIRE_RELEASED=$old .ci/test.sh releases:: a_durable_bridge_of_the_last_release -- --skip $on_loopback
     CI=true TIDEWIRE_CLUSTER_FROM=$old TIDEWIRE_CLUSTER_SECONDS=90 .ci/test.sh -E 'package(tidewire-tests) & test(/^cluster::/)'
   done
 }
