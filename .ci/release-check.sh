@@ -19,9 +19,12 @@ export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target}
 RELEASES=(8d7e5378 fb62abe6 5ba8924c)
 read -ra checked_releases <<<"${TIDEWIRE_RELEASES:-${RELEASES[*]}}"
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-git clone --quiet --bare "$here" "$work/tidewire.git"
-url=file://$work/tidewire.git
+# Cargo keys builds by the URL, so a second check of the same commit finds them.
+repository=$cache/checked-$(git rev-parse HEAD).git
+trap 'rm -rf "$work" "$repository"' EXIT
+rm -rf "$repository"
+git clone --quiet --bare "$here" "$repository"
+url=file://$repository
 binary=$CARGO_TARGET_DIR/demo/tidewire
 
 fail() {
