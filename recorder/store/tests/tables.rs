@@ -128,8 +128,13 @@ fn a_damaged_index_is_rebuilt_from_the_files() {
 
     let index = dir.path().join("index/data.mdb");
     let mut bytes = std::fs::read(&index).unwrap();
-    let entry = bytes.windows(9).position(|bytes| bytes == b"\"columns\"").unwrap();
-    bytes.iter_mut().skip(entry).step_by(3).take(20).for_each(|byte| *byte ^= 1);
+    // LMDB's free pages hold older copies of the entry, and only timing decides which comes first.
+    let copies: Vec<usize> =
+        (0..bytes.len()).filter(|&offset| bytes[offset..].starts_with(b"\"columns\"")).collect();
+    assert!(!copies.is_empty());
+    for entry in copies {
+        bytes.iter_mut().skip(entry).step_by(3).take(20).for_each(|byte| *byte ^= 1);
+    }
     std::fs::write(&index, &bytes).unwrap();
 
     // A reader works around the damage, and the next writer repairs it for good.
