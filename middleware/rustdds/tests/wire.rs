@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidewire_dds::{DdsEvent, DdsOptions, DdsParticipant, DdsWriteError, DdsWriter};
+use tidewire_dds::{DdsEvent, DdsOptions, DdsParticipant, DdsReader, DdsWriteError, DdsWriter};
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::Reliability;
@@ -291,6 +291,19 @@ fn another_type_on_the_same_topic_is_not_delivered() {
     assert_eq!(sink.samples()[0].writer, mine.guid());
 }
 
+fn matched_endpoints(
+    publisher: &DdsParticipant,
+    subscriber: &DdsParticipant,
+    spec: &EndpointSpec,
+) -> (DdsWriter, DdsReader, Arc<CollectingSink>) {
+    let sink = Arc::new(CollectingSink::default());
+    let reader = subscriber.reader(spec, sink.clone()).unwrap();
+    let writer = publisher.writer(spec).unwrap();
+    wait_for_reader(&writer);
+    until("the reader's match", || !reader.matched().is_empty());
+    (writer, reader, sink)
+}
+
 /// Makes the discovery of a writer on `topic` block the receive thread of `subscriber` for as long as
 /// `gate` is locked. The flag is set once that thread has reached the gate.
 fn gate_discovery(
@@ -327,11 +340,7 @@ fn a_poller_needs_no_receive_thread_and_leaves_unknown_writers_to_it() {
     let (publisher, subscriber) = participant_pair(7);
     let mut spec = EndpointSpec::new("polled", "T", false);
     spec.qos = Qos::reliable();
-    let sink = Arc::new(CollectingSink::default());
-    let reader = subscriber.reader(&spec, sink.clone()).unwrap();
-    let writer = publisher.writer(&spec).unwrap();
-    wait_for_reader(&writer);
-    until("the reader's match", || !reader.matched().is_empty());
+    let (writer, reader, sink) = matched_endpoints(&publisher, &subscriber, &spec);
     let gate = Arc::new(Mutex::new(()));
     let closed = gate.lock();
     let _hold = hold_receive_thread(&publisher, &subscriber, gate.clone());
@@ -372,11 +381,7 @@ fn a_writer_that_appears_just_before_a_drain_has_its_type_checked() {
     let (publisher, subscriber) = participant_pair(41);
     let mut spec = EndpointSpec::new("late", "T", false);
     spec.qos = Qos::reliable();
-    let sink = Arc::new(CollectingSink::default());
-    let reader = subscriber.reader(&spec, sink.clone()).unwrap();
-    let writer = publisher.writer(&spec).unwrap();
-    wait_for_reader(&writer);
-    until("the reader's match", || !reader.matched().is_empty());
+    let (writer, reader, sink) = matched_endpoints(&publisher, &subscriber, &spec);
 
     // A sample and an event queue up, so that the thread updates discovery and then drains.
     let [first_gate, second_gate] = [(); 2].map(|()| Arc::new(Mutex::new(())));
