@@ -272,7 +272,7 @@ released_binary() {
 released() {
   for release in "${checked_releases[@]}"; do
     released_binary "$release"
-    # On loopback alone, the first release now and then misses a peer that also has a network. 31384402 has mended that since.
+    # On loopback alone, the first release now and then misses a peer that also has a network. Commit 31384402 fixed that.
     local on_loopback=meets_nodes_that_keep_to_loopback retries=0
     [[ $release != "${RELEASES[0]}" ]] || retries=2
     CI=true TIDEWIRE_RELEASED=$old .ci/test.sh --retries $retries $on_loopback
