@@ -18,8 +18,8 @@ fail() {
 machine=$1
 shift
 case $machine in
-x86_64) conda_platform=linux-64 debian_architecture=amd64 ;;
-aarch64) conda_platform=linux-aarch64 debian_architecture=arm64 ;;
+x86_64) conda_platform=linux-64 ;;
+aarch64) conda_platform=linux-aarch64 ;;
 *) fail "$machine is not x86_64 or aarch64" ;;
 esac
 deploy=$(cd "$(dirname "$0")" && pwd)
@@ -63,30 +63,17 @@ install_openssl() (
   touch "$openssl/installed"
 )
 
-# A standard library fits only the compiler that built it. Without rustup's, both come from Debian 12.
-choose_rustc() {
+install_rust_target() {
   [[ ! -d $("${RUSTC:-rustc}" --print target-libdir --target "$target") ]] || return 0
-  grep -qsx VERSION_CODENAME=bookworm /etc/os-release || fail "rustc cannot build for $machine: run \`rustup target add $target\`"
-  local rust=$cache/portable/$machine/rust
-  local libraries=(libstd-rust-web-dev '?reverse-depends(?exact-name(libstd-rust-web-dev))')
-  if [[ ! -e $rust/rustc ]]; then
-    say "rustc lacks the target $target, so Debian's is used; \`rustup target add $target\` avoids that"
-    "$deploy/unpack-debian.sh" "$rust" bookworm-security "$(dpkg --print-architecture)" rustc-web "${libraries[@]}" \
-      '?name(^libllvm) ?reverse-depends(?name(^libstd-rust-web))'
-    "$deploy/unpack-debian.sh" "$rust" bookworm-security "$debian_architecture" "${libraries[@]}"
-    install /dev/stdin "$rust/rustc" <<END
-#!/bin/sh
-LD_LIBRARY_PATH="$rust/usr/lib/$(uname -m)-linux-gnu:\$LD_LIBRARY_PATH" exec "$rust/usr/bin/rustc" --sysroot "$rust/usr" "\$@"
-END
-  fi
-  export RUSTC=$rust/rustc
+  say "installing Rust's standard library for $machine"
+  rustup target add "$target" >&2 || fail "rustc cannot build for $machine: install its standard library for $target, then try again"
 }
 
 "$deploy/setup.sh" build
 "$deploy/setup.sh" portable
+install_rust_target
 install_gcc
 install_openssl
-choose_rustc
 
 # Cargo shares build scripts and macros with ordinary builds, and would compile everything again if their settings changed. So each
 # setting names the target, and the linker is one of the flags, which cargo keeps from them.

@@ -166,7 +166,7 @@ build)
   have_libclang || missing+=(libclang-dev)
   [[ ${#missing[@]} -eq 0 ]] || install_packages "${missing[@]}"
   if ! command -v cargo >/dev/null; then
-    say "cargo is missing; install Rust 1.95 or newer from https://rustup.rs, then run make again"
+    say "cargo is missing; install Rust 1.100 or newer from https://rustup.rs, then run make again"
     exit 1
   fi
   ;;

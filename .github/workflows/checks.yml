@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests create network namespaces, mounts and cgroups.
       options: --privileged --init
     steps:
@@ -31,5 +31,5 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
-      - run: rustup toolchain install 1.95 --profile minimal
-      - run: RUSTUP_TOOLCHAIN=1.95 make advisories
+      - run: rustup toolchain install 1.100 --profile minimal
+      - run: RUSTUP_TOOLCHAIN=1.100 make advisories

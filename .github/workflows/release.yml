@@ -22,7 +22,7 @@ jobs:
     env:
       MACHINE: ${{ matrix.machine }}
       CARGO_TARGET_DIR: ${{ github.workspace }}/target
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
@@ -31,7 +31,7 @@ jobs:
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - name: Build against glibc 2.28
         run: |
-          rustup toolchain install 1.95 --profile minimal
+          rustup toolchain install 1.100 --profile minimal
           make release MACHINES="$MACHINE"
           rm release/SHA256SUMS # the job `publish` writes one for both machines
       - name: Both images run

@@ -90,13 +90,11 @@ pub fn edge_binary() -> PathBuf {
 }
 
 fn built_program(name: &str) -> PathBuf {
-    let mut path = std::env::current_exe().expect("a test knows its own path");
-    // target/<profile>/deps/<test> -> target/<profile>/<name>
-    path.pop();
-    if path.ends_with("deps") {
-        path.pop();
-    }
-    path.push(name);
+    let this_program = std::env::current_exe().expect("a test knows its own path");
+    // Cargo puts programs into the profile's folder, and tests somewhere below it.
+    let mut folders = this_program.ancestors().skip(1);
+    let profile = folders.find(|folder| folder.join("build").is_dir());
+    let path = profile.expect("a test runs in Cargo's target folder").join(name);
     assert!(path.exists(), "{} is missing; run the tests with .ci/test.sh", path.display());
     path
 }
