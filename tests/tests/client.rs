@@ -50,7 +50,7 @@ fn push_until_killed() {
         for writer in 0..WRITERS {
             let buffer = &buffer;
             scope.spawn(move || {
-                for number in begin.. {
+                for number in begin..u64::MAX {
                     buffer.push(numbered_lines(writer, number)).unwrap();
                     println!("pushed {writer} {number}");
                     std::thread::sleep(Duration::from_micros(500));

@@ -25,7 +25,7 @@ pub fn flip(file: &Path) {
 /// Flips a bit in the last value of each page of LMDB but its two headers: some pages are free.
 fn flip_each_page(file: &Path) {
     let mut bytes = std::fs::read(file).unwrap();
-    for page in bytes.chunks_exact_mut(4096).skip(2) {
+    for page in bytes.as_chunks_mut::<4096>().0.iter_mut().skip(2) {
         page[4090] ^= 1;
     }
     std::fs::write(file, bytes).unwrap();

@@ -94,7 +94,8 @@ impl ReceiptReader {
     pub fn take(&self) -> Option<(Guid, Vec<Receipt>)> {
         let sample = self.0.take().ok()??;
         let body = sample.payload.strip_prefix(&HEADER).unwrap_or_default();
-        let receipts = body.chunks_exact(RECEIPT_BYTES).filter_map(decode).collect();
+        let (encoded, _) = body.as_chunks();
+        let receipts = encoded.iter().filter_map(decode).collect();
         Some((sample.info.writer, receipts))
     }
 }
@@ -107,7 +108,7 @@ fn encode(receipt: &Receipt, bytes: &mut Vec<u8>) {
     bytes.extend([0; PADDING_BYTES]);
 }
 
-fn decode(bytes: &[u8]) -> Option<Receipt> {
+fn decode(bytes: &[u8; RECEIPT_BYTES]) -> Option<Receipt> {
     let (writer, rest) = bytes.split_first_chunk()?;
     let (start, rest) = rest.split_first_chunk()?;
     let (end, flags) = rest.split_first_chunk()?;

@@ -129,8 +129,8 @@ pub fn guid_from_internal(guid: &ddsi_guid) -> Guid {
     let mut bytes = [0; 16];
     // SAFETY: both members of these unions are plain numbers over the same bytes.
     let words = unsafe { [guid.prefix.u[0], guid.prefix.u[1], guid.prefix.u[2], guid.entityid.u] };
-    for (target, word) in bytes.chunks_exact_mut(4).zip(words) {
-        target.copy_from_slice(&word.to_be_bytes());
+    for (target, word) in bytes.as_chunks_mut().0.iter_mut().zip(words) {
+        *target = word.to_be_bytes();
     }
     Guid(bytes)
 }

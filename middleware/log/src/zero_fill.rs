@@ -44,8 +44,9 @@ pub fn is_torn_gap(segment: &[u8], gap: Range<usize>) -> bool {
 pub fn has_unwritten_sector(bytes: &[u8], offset: u64) -> bool {
     let first_len = SECTOR_BYTES - (offset % SECTOR_BYTES as u64) as usize;
     let Some((first, later)) = bytes.split_at_checked(first_len) else { return false };
-    let mut sectors = [first].into_iter().chain(later.chunks_exact(SECTOR_BYTES));
-    sectors.any(|sector| sector.iter().all(|byte| *byte == 0))
+    let (whole_sectors, _) = later.as_chunks::<SECTOR_BYTES>();
+    let is_zero = |sector: &[u8]| sector.iter().all(|byte| *byte == 0);
+    is_zero(first) || whole_sectors.iter().any(|sector| is_zero(sector))
 }
 
 #[cfg(test)]

@@ -146,7 +146,7 @@ fn push_until_killed() {
     let buffer =
         Buffer::open(dir, client, BufferOptions { gather, ..BufferOptions::default() }).unwrap();
     let begin: usize = std::env::var("TIDEWIRE_TEST_BEGIN").unwrap().parse().unwrap();
-    for number in begin.. {
+    for number in begin..usize::MAX {
         buffer.push(numbered_line(number)).unwrap();
         let mut out = std::io::stdout().lock();
         writeln!(out, "pushed {number}").and_then(|()| out.flush()).unwrap();

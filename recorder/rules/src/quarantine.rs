@@ -39,8 +39,7 @@ impl QuarantineWriter {
     fn unique_time(&self) -> i64 {
         let now = now_ns();
         let next_after = |last: i64| now.max(last + 1);
-        let update = self.last_time.fetch_update(Relaxed, Relaxed, |last| Some(next_after(last)));
-        let (Ok(last) | Err(last)) = update;
+        let last = self.last_time.update(Relaxed, Relaxed, next_after);
         next_after(last)
     }
 }

@@ -41,7 +41,7 @@ fn victim() {
     // This holds the journal position and the number of each sample that is not yet reported.
     let mut appended: Vec<(u64, u64)> = Vec::new();
     let mut reported = 0;
-    for number in start.. {
+    for number in start..u64::MAX {
         let sample = numbered_sample(number);
         let topic = if number % 5 == 0 { raw } else { typed };
         appended.push((store.append(topic, &sample).unwrap(), number));

@@ -5,8 +5,8 @@
 
 /// Fills `bytes`, whose length is a multiple of eight, with the pattern for `counter`.
 pub fn fill(bytes: &mut [u8], counter: u64) {
-    for (index, word) in bytes.chunks_exact_mut(8).enumerate() {
-        word.copy_from_slice(&(counter ^ index as u64).to_le_bytes());
+    for (index, word) in bytes.as_chunks_mut().0.iter_mut().enumerate() {
+        *word = (counter ^ index as u64).to_le_bytes();
     }
 }
 

@@ -310,7 +310,7 @@ fn widening(
     let mut ratios = vec![Vec::new(); fields];
     for (key, windows) in &set.windows {
         let Some(whole) = normalisers.get(&key.name()) else { continue };
-        for stretch in windows.chunks_exact(CALIBRATION_WINDOWS) {
+        for stretch in windows.as_chunks::<CALIBRATION_WINDOWS>().0 {
             let part = fit_normaliser(fields, stretch);
             for (field, ratios) in ratios.iter_mut().enumerate() {
                 let (_, whole_scale) = whole.fields[field];

@@ -35,9 +35,8 @@ impl Shock {
     /// The largest move of each field over each horizon.
     fn moves(&self, window: &Window, normaliser: &Normaliser) -> Vec<f64> {
         let mut moves = Vec::with_capacity(window.fields * self.horizons.len());
-        for field in 0..window.fields {
+        for (field, &(_, scale)) in normaliser.fields[..window.fields].iter().enumerate() {
             let is_logarithmic = self.logarithmic.get(field).copied().unwrap_or(false);
-            let (_, scale) = normaliser.fields[field];
             let level = |value: f64| {
                 if is_logarithmic { value.max(f64::MIN_POSITIVE).ln() } else { value / scale }
             };

@@ -15,7 +15,7 @@ use crate::options::normal;
 use crate::source::Dialect;
 
 /// The candidates if no delimiter is given. The earlier one wins a tie.
-pub(crate) const SEPARATORS: [u8; 4] = [b';', b',', b'\t', b'|'];
+pub(crate) const SEPARATORS: [u8; 4] = *b";,\t|";
 
 /// How many rows of a file its layout keeps.
 const SAMPLED_ROWS: usize = 500;

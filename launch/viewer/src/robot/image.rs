@@ -81,7 +81,8 @@ pub(super) fn draw_image(canvas: &mut Canvas<'_>, message: &Value) -> Option<()>
             let mut data = pixels(message, height, 2 * width)?;
             // UYVY is YUY2 with the two bytes of each pixel swapped.
             if matches!(encoding, "uyvy" | "yuv422") {
-                data.chunks_exact_mut(2).for_each(<[u8]>::reverse);
+                let (pixels, _) = data.as_chunks_mut::<2>();
+                pixels.iter_mut().for_each(|pixel| pixel.reverse());
             }
             canvas.log(&Image::from_pixel_format(size, PixelFormat::YUY2, data));
         }

@@ -115,7 +115,8 @@ fn shape(marker: &Value) -> Option<Box<dyn AsComponents>> {
             LineStrips3D::new([points]).with_radii([radius]).with_colors([point_colors[0]]),
         ),
         (LINE_LIST, _) => {
-            let lines = LineStrips3D::new(points.chunks_exact(2).map(<[_]>::to_vec));
+            let (pairs, _) = points.as_chunks::<2>();
+            let lines = LineStrips3D::new(pairs.iter().map(|pair| pair.to_vec()));
             Box::new(lines.with_radii([radius]).with_colors(point_colors.into_iter().step_by(2)))
         }
         (CUBE_LIST, _) => {

@@ -66,7 +66,7 @@ impl QueueBudget {
     fn try_reserve(&self, payload: &[u8]) -> bool {
         let bytes = payload.len() + SAMPLE_OVERHEAD_BYTES;
         self.free_bytes
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| free.checked_sub(bytes))
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |free| free.checked_sub(bytes))
             .is_ok()
     }
 

@@ -139,7 +139,7 @@ pub fn play_role() {
         Role::EndlessWriter => {
             let mut writer = domain.writer(&spec, guid(id)).unwrap();
             ready();
-            for sequence in 1.. {
+            for sequence in 1..u64::MAX {
                 writer.send(&meta(guid(id), sequence), &payload(sequence, SMALL_LEN)).unwrap();
                 std::thread::sleep(Duration::from_micros(200));
             }

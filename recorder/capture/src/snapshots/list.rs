@@ -158,7 +158,7 @@ fn ends_mid_line(file: &File) -> io::Result<bool> {
     let Some(last_offset) = file.metadata()?.len().checked_sub(1) else { return Ok(false) };
     let mut last_byte = [0];
     file.read_exact_at(&mut last_byte, last_offset)?;
-    Ok(last_byte != [b'\n'])
+    Ok(last_byte != *b"\n")
 }
 
 #[cfg(test)]

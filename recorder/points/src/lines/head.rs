@@ -22,11 +22,11 @@ impl<'l> PlainHead<'l> {
         }
 
         let mut tags: Vec<(&str, &str)> = Vec::with_capacity(16);
-        let mut token = HeadToken::read(std::str::from_utf8(text).ok()?, [b',']);
+        let mut token = HeadToken::read(std::str::from_utf8(text).ok()?, *b",");
         let measurement = token.text;
         while token.delimiter == Some(b',') {
-            let name = HeadToken::read(token.rest, [b'=', b',']);
-            let value = HeadToken::read(name.rest, [b'=', b',']);
+            let name = HeadToken::read(token.rest, *b"=,");
+            let value = HeadToken::read(name.rest, *b"=,");
             let is_pair =
                 name.delimiter == Some(b'=') && !name.text.is_empty() && !value.text.is_empty();
             if !is_pair || name.text == TIME || tags.len() > MAX_FAST_TAGS {

@@ -107,7 +107,7 @@ fn check_section(engine: &Engine, example: &str, mismatches: &mut Vec<String>) {
     assert!(blocks.len() > 2, "no statement: {example}");
 
     // The pieces alternate between a code block and the text below it.
-    for block in blocks[1..].chunks_exact(2) {
+    for block in blocks[1..].as_chunks::<2>().0 {
         let (language, statement) = block[0].split_once('\n').unwrap();
         let result = match language {
             "sql" => engine.sql_blocking(statement),

@@ -39,10 +39,8 @@ impl Store {
     /// Reserves `count` consecutive arrival numbers that no row has, and returns the first.
     pub fn reserve_arrivals(&self, count: usize) -> i64 {
         let now = now_ns();
-        let advance = |next: i64| Some(next.max(now) + count as i64);
-        // `advance` never declines, and both variants have the previous value.
-        let (Ok(previous) | Err(previous)) =
-            self.events.next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance);
+        let advance = |next: i64| next.max(now) + count as i64;
+        let previous = self.events.next.update(Ordering::Relaxed, Ordering::Relaxed, advance);
         previous.max(now)
     }
 

@@ -273,7 +273,8 @@ impl Streams<'_> {
     fn steps(&mut self, count: usize) -> Result<Vec<i64>, DecodeError> {
         self.claim(count, size_of::<i64>())?;
         let body = self.next_body()?;
-        let numbers: Vec<i64> = body.chunks_exact(size_of::<i64>()).map(leading_i64).collect();
+        let numbers: Vec<i64> =
+            body.as_chunks().0.iter().copied().map(i64::from_le_bytes).collect();
         let [first, step] = numbers[..] else {
             return Err("the steps of a column are not two numbers");
         };
@@ -310,12 +311,11 @@ impl Streams<'_> {
             0 => (0..count).map(|_| value_at(0)).collect(),
             1 => bytes.iter().map(|byte| value_at(u64::from(*byte))).collect(),
             2 => {
-                let offsets = bytes.chunks_exact(2).map(|b| u16::from_le_bytes([b[0], b[1]]));
+                let offsets = bytes.as_chunks().0.iter().copied().map(u16::from_le_bytes);
                 offsets.map(|offset| value_at(u64::from(offset))).collect()
             }
             4 => {
-                let offsets =
-                    bytes.chunks_exact(4).map(|b| u32::from_le_bytes([b[0], b[1], b[2], b[3]]));
+                let offsets = bytes.as_chunks().0.iter().copied().map(u32::from_le_bytes);
                 offsets.map(|offset| value_at(u64::from(offset))).collect()
             }
             _ => return Err("a packed column has an unknown width"),

@@ -111,7 +111,8 @@ impl BlockReader {
         }
         let body = self.bytes(offset + HEADER_BYTES, header.block_bytes - HEADER_BYTES)?;
         let (links, data) = body.split_at(header.link_count as usize * LINK_BYTES);
-        let links = links.chunks_exact(LINK_BYTES).map(little_endian).collect();
+        let (links, _) = links.as_chunks::<LINK_BYTES>();
+        let links = links.iter().copied().map(u64::from_le_bytes).collect();
         Ok(MetadataBlock { offset, links, data: data.to_vec() })
     }
 

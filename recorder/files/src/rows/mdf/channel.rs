@@ -8,7 +8,7 @@ use std::rc::Rc;
 use arrow::datatypes::{ArrowPrimitiveType, Float16Type};
 use tidewire_text::hex;
 
-use super::block::{little_endian, until_zero};
+use super::block::until_zero;
 use super::conversion::{ChannelValue, ValueConversion};
 
 type Float16 = <Float16Type as ArrowPrimitiveType>::Native;
@@ -127,9 +127,10 @@ impl MdfChannel {
     }
 
     fn decode_utf16(&self, bytes: &[u8]) -> String {
-        let units: Vec<u16> = bytes
-            .chunks_exact(2)
-            .map(|pair| little_endian(pair) as u16)
+        let (pairs, _) = bytes.as_chunks();
+        let units: Vec<u16> = pairs
+            .iter()
+            .map(|pair| u16::from_le_bytes(*pair))
             .map(|unit| if self.is_big_endian { unit.swap_bytes() } else { unit })
             .take_while(|unit| *unit != 0)
             .collect();

@@ -109,8 +109,8 @@ fn sum_floats(cells: &[f64], valid: Option<&[bool]>, range: Range<usize>) -> f64
     let mut sums = [0.0; LANES];
     match valid {
         None => {
-            let blocks = cells.chunks_exact(LANES);
-            let rest: f64 = blocks.remainder().iter().sum();
+            let (blocks, remainder) = cells.as_chunks::<LANES>();
+            let rest: f64 = remainder.iter().sum();
             for block in blocks {
                 sums.iter_mut().zip(block).for_each(|(sum, cell)| *sum += cell);
             }

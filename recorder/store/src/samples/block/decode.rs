@@ -212,7 +212,7 @@ fn join_payloads(
     // The kind of each row says whether it takes the next split payload or the next whole one.
     let mut ends = Vec::with_capacity(kinds.len());
     let mut payload = Vec::with_capacity(header.payload_bytes.min(MAX_RESERVED_BYTES) as usize);
-    let mut heads = heads.chunks_exact(ENCAPSULATION_BYTES);
+    let mut heads = heads.as_chunks::<ENCAPSULATION_BYTES>().0.iter();
     let mut whole_ends = whole_ends.iter();
     let mut whole_start = 0;
     for kind in kinds {

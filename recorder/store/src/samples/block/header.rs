@@ -175,6 +175,7 @@ impl BlockHeader {
             return Err(BlockHeaderError::WrongLength);
         }
 
+        let (stats, _) = body[FIXED_BYTES..].as_chunks::<STATS_BYTES>();
         Ok(Self {
             count: u32_at(body, field::COUNT),
             alive: u32_at(body, field::ALIVE),
@@ -186,7 +187,7 @@ impl BlockHeader {
             data_len: u32_at(body, field::DATA_LEN),
             data_crc: u32_at(body, field::DATA_CRC),
             encoding,
-            stats: body[FIXED_BYTES..].chunks_exact(STATS_BYTES).map(Stats::read).collect(),
+            stats: stats.iter().map(|bytes| Stats::read(bytes)).collect(),
         })
     }
 }

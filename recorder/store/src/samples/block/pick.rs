@@ -160,7 +160,8 @@ impl<'a> BlockStreams<'a> {
     fn have_declared_padding(&self, plan: &Plan) -> Result<bool, DecodeError> {
         let count = self.stored_count(stream::ENCAPSULATIONS, self.header.count as usize)?;
         let (_, heads) = self.decoder(stream::ENCAPSULATIONS)?.texts(count)?;
-        let mut paddings = heads.chunks_exact(ENCAPSULATION_BYTES).map(declared_padding);
+        let (heads, _) = heads.as_chunks::<ENCAPSULATION_BYTES>();
+        let mut paddings = heads.iter().map(|head| declared_padding(head));
         Ok(paddings.all(|padding| padding == 0 || Some(padding) == plan.fixed_end_padding()))
     }
 

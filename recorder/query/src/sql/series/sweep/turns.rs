@@ -80,7 +80,8 @@ impl Activity {
     fn active_times(&self) -> Vec<RangeInclusive<i64>> {
         match (self.runs.first(), self.runs.last()) {
             (Some(first), Some(last)) if self.steady_intervals <= self.unsteady_intervals => {
-                vec![*first.start()..=*last.end()]
+                let whole_time = *first.start()..=*last.end();
+                vec![whole_time]
             }
             _ => self.runs.clone(),
         }
