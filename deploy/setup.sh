@@ -122,13 +122,29 @@ install_tool() {
   fi
 }
 
+# The distributions' own Node.js is too old.
+require_node() {
+  local wanted=26 found
+  if ! command -v node >/dev/null && command -v micromamba >/dev/null; then
+    say "installing into $venv: Node.js $wanted"
+    micromamba create --quiet --yes --prefix "$venv/conda/nodejs" --channel conda-forge "nodejs=$wanted" >&2
+    mkdir -p "$venv/bin"
+    ln -sf "$venv"/conda/nodejs/bin/{node,npm} "$venv/bin"
+  fi
+  found=$(node --print 'parseInt(process.versions.node)' 2>/dev/null || echo 0)
+  if ((found < wanted)); then
+    say "Node.js $wanted or newer is missing; install it from https://nodejs.org, then run make again"
+    exit 1
+  fi
+}
+
 # The tools that check and build the dashboard.
 install_page() {
-  local page stamp
+  local page stamp PATH=$PATH:$venv/bin
+  require_node
   page=$(dirname "${BASH_SOURCE[0]}")/../recorder/server/page
   stamp=$page/node_modules/.tidewire-$(sha256sum "$page/package-lock.json" | cut -c1-16)
   [[ ! -e $stamp ]] || return 0
-  command -v npm >/dev/null || install_packages nodejs npm
   say "installing what $page/package.json names"
   (cd "$page" && npm ci --silent)
   touch "$stamp"

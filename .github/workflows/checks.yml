@@ -23,6 +23,9 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: rustup component add clippy rustfmt
       - run: .ci/run
 
@@ -31,5 +34,8 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: rustup toolchain install 1.100 --profile minimal
       - run: RUSTUP_TOOLCHAIN=1.100 make advisories

@@ -1,3 +1,6 @@
+// typescript-eslint needs the compiler's JavaScript interface, which TypeScript 7 lacks. So in package.json, `typescript` is version 6,
+// and `@typescript/native` provides `tsc`.
+import { defineConfig } from "eslint/config";
 import tseslint from "typescript-eslint";
 
-export default tseslint.config(...tseslint.configs.strict, ...tseslint.configs.stylistic);
+export default defineConfig(tseslint.configs.strict, tseslint.configs.stylistic);
