@@ -343,6 +343,8 @@ tests_of_release() {
     # The one edit that docs/guides/upgrade.md asks of programs of the first release.
     [[ $release != "${RELEASES[0]}" ]] ||
       sed -i 's/times.contains(time) && \*\*value/times.contains(*time) \&\& **value/' recorder/influxql/tests/support/memory.rs
+    # This test calls postcard itself, and gets our version of it instead of its own. Version 2 renamed the function.
+    [[ $release == "${RELEASES[0]}" ]] || sed -i 's/postcard::to_allocvec/postcard::to_vec/' analytics/novelty/tests/machines.rs
     cargo check --quiet --locked --profile demo --workspace --examples
     outdated=$(sed -E '/^#/d; s/^(\S+) (\S+) .*/| (binary_id(=\1) \& test(=\2))/' "$outdated_list" | tr -d '\n')
     .ci/test.sh "${crates[@]}" --test '*' -E "all() - (none() $outdated)"

@@ -16,6 +16,7 @@ use tidewire_idl::{Guid, Sample};
 use tidewire_types::event::Anomaly;
 
 use crate::arrivals::{Arrivals, Delivery, InputState, Loss, Route};
+use crate::error::{DecodeError, EncodeError};
 use crate::event::{Detection, Phase};
 use crate::incident::{Evidence, Incidents};
 use crate::lane::{FindType, Lane};
@@ -343,7 +344,7 @@ impl Engine {
         &mut self,
         input: usize,
         out: &mut Vec<Detection>,
-    ) -> postcard::Result<Vec<u8>> {
+    ) -> Result<Vec<u8>, EncodeError> {
         let before = out.len();
         let saved = match self.locate(input) {
             InputIndex::Lane(index) => self.lanes[index].save(out),
@@ -354,7 +355,7 @@ impl Engine {
     }
 
     /// Continues an input from what [`Self::save`] has returned.
-    pub(crate) fn restore(&mut self, input: usize, saved: &[u8]) -> postcard::Result<()> {
+    pub(crate) fn restore(&mut self, input: usize, saved: &[u8]) -> Result<(), DecodeError> {
         match self.locate(input) {
             InputIndex::Lane(index) => self.lanes[index].restore(saved, &mut self.scope),
             InputIndex::Untrained(index) => self.untrained[index].restore(saved, &mut self.scope),

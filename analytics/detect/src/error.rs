@@ -1,5 +1,6 @@
 //! Errors in training and detection.
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 
 use thiserror::Error;
@@ -7,6 +8,12 @@ use tidewire_bus::{BusError, WriteError};
 use tidewire_models::ModelError;
 use tidewire_store::StoreError;
 use tidewire_stream::StreamError;
+
+/// Why what a detector has learned cannot be saved.
+pub(crate) type EncodeError = postcard::SerializerError<Infallible, Infallible>;
+
+/// Why what a detector has saved cannot be read.
+pub(crate) type DecodeError = postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>;
 
 /// Why a detector cannot be trained or run.
 #[derive(Debug, Error)]

@@ -312,7 +312,7 @@ fn a_restored_watch_continues_like_the_original() {
 
     for row in 0..3500 {
         if row % 250 == 0 {
-            restored = postcard::from_bytes(&postcard::to_allocvec(&restored).unwrap()).unwrap();
+            restored = postcard::from_bytes(&postcard::to_vec(&restored).unwrap()).unwrap();
         }
         assert_eq!(
             restored.push(row * MINUTE, &values(row)),

@@ -40,6 +40,7 @@ impl PemError {
 
 /// The crypto provider. It is passed explicitly, since a program that embeds Tidewire may install
 /// another default.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but zenoh links it anyway")]
 pub fn provider() -> Arc<CryptoProvider> {
     rustls::crypto::ring::default_provider().into()
 }

@@ -37,7 +37,7 @@ pub struct Progress {
 
 /// The name of the chunk with these bytes.
 pub fn digest(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    tidewire_text::hex(&Sha256::digest(bytes))
 }
 
 pub fn chunk_object(name: &str) -> String {

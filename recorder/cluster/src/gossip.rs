@@ -42,7 +42,7 @@ pub trait Gossip: Send + Sync {
 pub type GossipStates = BTreeMap<String, Arc<dyn Gossip>>;
 
 fn digest(state: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(state))
+    tidewire_text::hex(&Sha256::digest(state))
 }
 
 /// Why [`Gossip::state`] has failed.

@@ -31,7 +31,7 @@ pub(crate) struct PendingCells {
     cells: Cells,
     is_sparse: bool,
     /// The row of each cell, ascending. It is empty unless the column is sparse.
-    rows: SmallVec<[u32; FIRST_SPARSE_CAPACITY]>,
+    rows: SmallVec<u32, FIRST_SPARSE_CAPACITY>,
 }
 
 /// Where a value of a pending column is.

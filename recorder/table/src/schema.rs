@@ -32,7 +32,7 @@ pub struct Schema {
     /// Wide batches share this list while they are written.
     columns: Arc<Vec<Column>>,
     /// The columns of each name, ascending. They differ in their kind.
-    columns_by_name: HashMap<Arc<str>, SmallVec<[u32; 2]>>,
+    columns_by_name: HashMap<Arc<str>, SmallVec<u32, 2>>,
     /// The column of arrival numbers, in an event table.
     arrival: Option<u32>,
     /// The columns of each field that have a logical type.

@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 use crate::tag_values::{NO_VALUE, TagValues};
 
 /// The key of a series: the index and the value number of each tag that it has, ascending.
-type TagSet = SmallVec<[(u32, u32); 16]>;
+type TagSet = SmallVec<(u32, u32), 16>;
 
 /// The series of a table that this process has seen, numbered from 0 in order of arrival.
 ///

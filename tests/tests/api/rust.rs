@@ -228,9 +228,21 @@ fn compact(tokens: &impl ToTokens) -> String {
         .fold(tokens.to_token_stream().to_string(), |text, (from, to)| text.replace(from, to))
 }
 
+fn receiver_type(receiver: &syn::Receiver) -> syn::Type {
+    match &receiver.kind {
+        syn::ReceiverKind::Reference(_, lifetime, mutable) => {
+            syn::parse_quote!(&#lifetime #mutable Self)
+        }
+        syn::ReceiverKind::Typed(_, ty) => (**ty).clone(),
+        _ => syn::parse_quote!(Self),
+    }
+}
+
 fn signature(signature: &Signature) -> String {
     let inputs = signature.inputs.iter().map(|input| match input {
-        syn::FnArg::Receiver(receiver) => short_type(&receiver.ty).replace("Self", "self"),
+        syn::FnArg::Receiver(receiver) => {
+            short_type(&receiver_type(receiver)).replace("Self", "self")
+        }
         syn::FnArg::Typed(argument) => short_type(&argument.ty),
     });
     let output = match &signature.output {
@@ -256,7 +268,7 @@ fn derive_lines(attributes: &[Attribute]) -> Vec<String> {
 }
 
 fn impl_lines(block: &syn::ItemImpl) -> Vec<String> {
-    if let Some((_, path, _)) = &block.trait_ {
+    if let Some((path, _)) = &block.trait_ {
         return vec![format!(" impl {}", compact(path.segments.last().unwrap()))];
     }
     let line = |item: &ImplItem| match item {

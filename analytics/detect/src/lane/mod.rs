@@ -24,6 +24,7 @@ use tidewire_stream::{Extractor, StreamError};
 use tidewire_types::event::Anomaly;
 
 use crate::arrivals::{Arrivals, Delivery, InputState};
+use crate::error::{DecodeError, EncodeError};
 use crate::event::Detection;
 use crate::incident::Evidence;
 use crate::online::{CompanionRow, Near, OnlineDetector, WatchScope};
@@ -385,7 +386,7 @@ impl Lane {
     }
 
     /// Serialises what has been learned since training.
-    pub(crate) fn save(&mut self, out: &mut Vec<Detection>) -> postcard::Result<Vec<u8>> {
+    pub(crate) fn save(&mut self, out: &mut Vec<Detection>) -> Result<Vec<u8>, EncodeError> {
         match &mut self.runner {
             ModelRunner::Windows(detector) => detector.save(),
             ModelRunner::Relations(detector) => detector.save(out),
@@ -393,7 +394,11 @@ impl Lane {
         }
     }
 
-    pub(crate) fn restore(&mut self, saved: &[u8], scope: &mut WatchScope) -> postcard::Result<()> {
+    pub(crate) fn restore(
+        &mut self,
+        saved: &[u8],
+        scope: &mut WatchScope,
+    ) -> Result<(), DecodeError> {
         match &mut self.runner {
             ModelRunner::Windows(detector) => detector.restore(saved),
             ModelRunner::Relations(detector) => detector.restore(saved, scope),

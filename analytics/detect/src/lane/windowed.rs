@@ -19,6 +19,7 @@ use tidewire_types::event::Anomaly;
 
 use super::drift::{FitChange, ModelDrift, RateCheck};
 use crate::arrivals::{Arrivals, Continuity, Delivery, InputState, MAX_CLOCK_SKEW_NS};
+use crate::error::{DecodeError, EncodeError};
 use crate::event::{Detection, Events};
 use crate::incident::{Evidence, Excursions};
 use crate::machines::Machines;
@@ -281,17 +282,17 @@ impl WindowDetector {
     }
 
     /// Serialises what has been learned since training.
-    pub fn save(&self) -> postcard::Result<Vec<u8>> {
+    pub fn save(&self) -> Result<Vec<u8>, EncodeError> {
         let series = self.series.values().map(|KnownSeries { key, arrivals, .. }| SavedSeries {
             point: &key.point,
             group: &key.group,
             arrivals: arrivals.clone(),
             calibration: self.scorer.calibration(key),
         });
-        postcard::to_allocvec(&series.collect::<Vec<_>>())
+        postcard::to_vec(&series.collect::<Vec<_>>())
     }
 
-    pub fn restore(&mut self, saved: &[u8]) -> postcard::Result<()> {
+    pub fn restore(&mut self, saved: &[u8]) -> Result<(), DecodeError> {
         let series: Vec<SavedSeries<'_>> = postcard::from_bytes(saved)?;
         for SavedSeries { point, group, mut arrivals, calibration } in series {
             let key = SeriesKey::new(&self.topic, point, group);

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use super::learned_file::{self, InputHeader, LearnedFileBuilder, LearnedFileError, SavedInput};
 use super::subscription::{Positions, Subscription};
 use crate::engine::Engine;
+use crate::error::EncodeError;
 use crate::event::Detection;
 use crate::incident::{Incident, Incidents, Review};
 use crate::state::LEARNED;
@@ -30,7 +31,7 @@ enum CheckpointError {
     #[error(transparent)]
     Decode(#[from] LearnedFileError),
     #[error("{0}")]
-    Encode(postcard::Error),
+    Encode(EncodeError),
     #[error(transparent)]
     Spawn(std::io::Error),
     #[error("its writer has panicked")]
@@ -125,7 +126,7 @@ impl Checkpoints {
         engine: &mut Engine,
         inputs: &[Subscription<'_>],
         out: &mut Vec<Detection>,
-    ) -> postcard::Result<LearnedFileBuilder> {
+    ) -> Result<LearnedFileBuilder, EncodeError> {
         let mut file = LearnedFileBuilder::new();
         for (input, subscription) in inputs.iter().enumerate() {
             let header = InputHeader {

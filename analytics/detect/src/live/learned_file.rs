@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::subscription::Positions;
+use crate::error::{DecodeError, EncodeError};
 
 /// The last byte is the version of the format.
 const MAGIC: &[u8; 8] = b"TWSTATE1";
@@ -32,7 +33,7 @@ pub(super) enum LearnedFileError {
     #[error("damaged: the checksum is wrong")]
     WrongChecksum,
     #[error("damaged: {0}")]
-    BadRecord(postcard::Error),
+    BadRecord(DecodeError),
 }
 
 /// Builds the file in memory.
@@ -49,9 +50,9 @@ impl LearnedFileBuilder {
         self.bytes.len()
     }
 
-    pub fn append(&mut self, input: &SavedInput) -> postcard::Result<()> {
+    pub fn append(&mut self, input: &SavedInput) -> Result<(), EncodeError> {
         // A length followed by the bytes is how postcard writes a slice, so it is read as one.
-        self.bytes.extend(postcard::to_allocvec(&(&input.header, input.learned.len()))?);
+        self.bytes.extend(postcard::to_vec(&(&input.header, input.learned.len()))?);
         self.bytes.extend_from_slice(&input.learned);
         Ok(())
     }

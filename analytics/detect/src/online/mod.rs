@@ -29,6 +29,7 @@ use tidewire_types::event::Anomaly;
 
 use self::source_clock::{SourceClock, Timestamp};
 use crate::arrivals::{Arrivals, Continuity, Delivery, InputState, MAX_CLOCK_SKEW_NS};
+use crate::error::{DecodeError, EncodeError};
 use crate::event::Detection;
 use crate::fields::LeftOutNotice;
 use crate::incident::Evidence;
@@ -509,7 +510,7 @@ impl OnlineDetector {
     }
 
     /// Scores the rows that wait, and returns what has been learned.
-    pub(crate) fn save(&mut self, out: &mut Vec<Detection>) -> postcard::Result<Vec<u8>> {
+    pub(crate) fn save(&mut self, out: &mut Vec<Detection>) -> Result<Vec<u8>, EncodeError> {
         self.for_each_series(out, |context, watched, out| {
             watched.detector.score_pending(context, out)
         });
@@ -520,11 +521,15 @@ impl OnlineDetector {
             watched,
         });
         let fields = self.setup.extractor.fields().to_vec();
-        postcard::to_allocvec(&SavedTopic { fields, series: series.collect() })
+        postcard::to_vec(&SavedTopic { fields, series: series.collect() })
     }
 
     /// Continues with those of the saved series that are within `scope`.
-    pub(crate) fn restore(&mut self, saved: &[u8], scope: &mut WatchScope) -> postcard::Result<()> {
+    pub(crate) fn restore(
+        &mut self,
+        saved: &[u8],
+        scope: &mut WatchScope,
+    ) -> Result<(), DecodeError> {
         let saved: SavedTopic<WatchedSeries> = postcard::from_bytes(saved)?;
         self.setup.extractor.continue_with(&saved.fields);
         for SavedOnlineSeries { point, group, mut watched } in saved.series {

@@ -3,7 +3,7 @@
 //! Values are copied one by one, because the writer's byte order and alignment may differ from the
 //! reader's. The writer decides whether the result is a serialised key or the input of a key hash.
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::cdr::content::Content;
 use crate::cdr::error::{CdrError, CdrErrorKind, Within};
@@ -148,7 +148,8 @@ fn copy_struct(
     writer: &mut Writer<'_>,
 ) -> Result<(), CdrError> {
     // The members are located first, because they may have to be written in another order.
-    let mut bookmarks: SmallVec<[_; 8]> = smallvec![None; structure.members.len()];
+    let mut bookmarks: SmallVec<_, 8> =
+        std::iter::repeat_n(None, structure.members.len()).collect();
     locate_members(plan, structure, reader, selection, &mut bookmarks)?;
 
     let is_mutable = structure.extensibility == Extensibility::Mutable;

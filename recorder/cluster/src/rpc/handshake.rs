@@ -13,7 +13,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
@@ -207,8 +207,7 @@ impl Handshaker {
     }
 
     fn proof(&self, side: HandshakeSide, nonces: &Nonces<'_>) -> String {
-        let bytes = self.mac(side, nonces).finalize().into_bytes();
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+        tidewire_text::hex(&self.mac(side, nonces).finalize().into_bytes())
     }
 
     fn check_proof(

@@ -54,7 +54,7 @@ impl RowSink<'_> {
         }
 
         let rows = self.batch.rows(&self.table);
-        let mut tags: SmallVec<[(&str, Cow<'_, str>); 8]> = SmallVec::new();
+        let mut tags: SmallVec<(&str, Cow<'_, str>), 8> = SmallVec::new();
         for (index, (column, cell)) in columns.iter().zip(cells).enumerate() {
             let Some(value) = cell else { continue };
             let value = &self.units.convert(index, *value);

@@ -21,7 +21,7 @@ pub(crate) type KeepWaiting<'a> = dyn FnMut() -> bool + 'a;
 pub(crate) struct WorkerConnection(TcpStream);
 
 pub(crate) fn encode(message: &impl Serialize) -> io::Result<Vec<u8>> {
-    postcard::to_extend(message, Vec::new()).map_err(io::Error::other)
+    postcard::to_vec(message).map_err(io::Error::other)
 }
 
 impl WorkerConnection {
