@@ -214,6 +214,11 @@ impl<'s> TreeBuilder<'s> {
             typography::check_plain_scalar(&text, self.expects_key(), &span)?;
         }
 
+        // The parser marks a block at its `|` or `>`, but places are counted from its text.
+        let is_block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
+        let has_text = !text.trim().is_empty();
+        let span = if is_block && has_text { self.verbatim.first_below(span) } else { span };
+
         let verbatim = self.verbatim.find(&text, plain, &span);
         let size = ExpandedSize { nodes: 1, text_bytes: text.len() };
         let value = Value::Scalar(Scalar { text, plain, verbatim });
@@ -319,6 +324,14 @@ mod tests {
 
     fn problems(text: &str) -> Vec<Problem> {
         read(&Source::new("t.yaml", text), Content::Value).err().unwrap_or_default()
+    }
+
+    /// YAML forbids these, but users' files may have them, since releases have read them.
+    #[test]
+    fn what_releases_have_tolerated_is_still_read() {
+        for text in ["a: {delimiter: |}", "a: [>5]", "a:\n- \"one\ntwo\"", "a: 1 # \u{1b}[0m"] {
+            assert_eq!(problems(text), [], "{text}");
+        }
     }
 
     #[test]

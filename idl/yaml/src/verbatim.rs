@@ -28,6 +28,17 @@ impl<'s> VerbatimFinder<'s> {
         is_verbatim.then(|| span.part(quote_width, text.chars().count()))
     }
 
+    /// Moves a span to the first character below its line that is no whitespace.
+    pub fn first_below(&mut self, span: Span) -> Span {
+        let first_line = span.line + 1;
+        for (line, text) in (first_line..).zip(self.seek(first_line, 1).lines()) {
+            if let Some(indent) = text.chars().position(|c| !c.is_whitespace()) {
+                return Span { line, column: indent + 1, width: 1, ..span };
+            }
+        }
+        span
+    }
+
     /// The source from a position on, or from the end of its line if that is shorter.
     fn seek(&mut self, line: usize, column: usize) -> &'s str {
         if (line, column) < (self.line, self.column) {
