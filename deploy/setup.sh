@@ -131,7 +131,7 @@ require_node() {
     mkdir -p "$venv/bin"
     ln -sf "$venv"/conda/nodejs/bin/{node,npm} "$venv/bin"
   fi
-  found=$(node --print 'parseInt(process.versions.node)' 2>/dev/null || echo 0)
+  found=$(node --version 2>/dev/null | grep -oP '^v\K[0-9]+' || echo 0)
   if ((found < wanted)); then
     say "Node.js $wanted or newer is missing; install it from https://nodejs.org, then run make again"
     exit 1
