@@ -16,7 +16,6 @@ if [[ ! -e $keyring ]]; then
   exit 1
 fi
 mirror=${TIDEWIRE_DEBIAN_MIRROR:-http://deb.debian.org/debian}
-[[ $suite != *-security ]] || mirror+=-security
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
