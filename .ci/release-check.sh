@@ -35,8 +35,7 @@ build() { cargo build --locked --profile demo -p tidewire "$@"; }
 demo() { (cd "$work" && "$here/.ci/isolate.sh" "$@" demo --for 5s view:=false </dev/null); }
 # Debug assertions enable Rust's checks of unsafe code, which put this message into the binary.
 no_assertions() { [[ $(grep -ca 'unsafe precondition(s) violated' "$1") == 0 ]] || fail "$1 has debug assertions"; }
-# install_commit COMMIT FOLDER: installs `tidewire` by git URL. The profile `demo` differs from cargo's default in its symbols alone,
-# and has most dependencies built.
+# install_commit COMMIT FOLDER PROFILE: installs `tidewire` by git URL.
 install_commit() {
   local commit wrapper
   commit=$(git rev-parse "$1")
@@ -44,7 +43,7 @@ install_commit() {
   # builds by the wrapper's path, so each commit gets a wrapper that does nothing.
   wrapper=$CARGO_TARGET_DIR/installed-rustc-${commit:0:8}
   printf '#!/bin/sh\nexec "$@"\n' | install -D /dev/stdin "$wrapper"
-  RUSTC_WORKSPACE_WRAPPER=$wrapper cargo install --locked --git "$url" --rev "$commit" --profile demo --root "$2" tidewire
+  RUSTC_WORKSPACE_WRAPPER=$wrapper cargo install --locked --git "$url" --rev "$commit" --root "$2" --profile "$3" tidewire
 }
 # Sets $ready to TIDEWIRE_BINARY, or to a binary built now.
 ready_binary() {
@@ -121,7 +120,8 @@ tutorial() {
 }
 
 installed() {
-  install_commit HEAD "$work/installed"
+  # The profile `demo` differs from cargo's default in its symbols alone, and has most dependencies built.
+  install_commit HEAD "$work/installed" demo
   no_assertions "$work/installed/bin/tidewire"
   demo installed/bin/tidewire
   # Later steps take this binary, instead of compiling the same sources again.
@@ -266,7 +266,10 @@ released_binary() {
     return
   fi
   old=$cache/released-$release/bin/tidewire
-  [[ -e $old ]] || install_commit "$release" "$cache/released-$release"
+  [[ ! -e $old ]] || return 0
+  # The checks need what a release says and stores, and not its speed. Optimising it would take most of the time of its build.
+  CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false CARGO_PROFILE_DEV_OVERFLOW_CHECKS=false \
+    install_commit "$release" "$cache/released-$release" dev
 }
 
 released() {
