@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # Release-only checks: Tidewire as installed without a checkout, and the long soak tests. `make release-check` installs the
 # prerequisites. Steps that install by git URL use the last commit.
-#   .ci/release-check.sh [STEP...]    of: program installed packages container kubernetes wheel without_cyclone released upgrade
-#                                     released_tests without_rustdds tutorial edge_packages edge_container arm arm_16k arm_fleet
-#                                     arm_full soaks [default: all]
-# TIDEWIRE_BINARY names a binary that `container`, `kubernetes`, `upgrade`, `arm` and `arm_16k` take instead of building one. These
-# variables do the same for the builds of deploy/portable.sh: TIDEWIRE_X86_64, TIDEWIRE_AARCH64, TIDEWIRE_EDGE_X86_64 and
+#   .ci/release-check.sh            runs those of ALL_STEPS that have not yet passed on this commit, and reports on all
+#   .ci/release-check.sh STEP...    runs these, also if they have passed
+# TIDEWIRE_BINARY names a binary that `container`, `kubernetes`, `upgrade`, `arm` and `arm_16k` take instead of building one.
+# These variables do the same for the builds of deploy/portable.sh: TIDEWIRE_X86_64, TIDEWIRE_AARCH64, TIDEWIRE_EDGE_X86_64 and
 # TIDEWIRE_EDGE_AARCH64.
 # TIDEWIRE_RELEASES limits `released`, `upgrade` and `released_tests` to some of the releases' commits.
 # docs/development/testing.md says what each step checks and needs.
@@ -13,8 +12,12 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 here=$PWD
 source .ci/stage.sh
+source .ci/steps.sh
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/tidewire
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target}
+# Steps that share a build follow each other.
+ALL_STEPS=(program without_rustdds tutorial installed container kubernetes without_cyclone released upgrade
+  released_tests packages wheel soaks edge_container edge_packages arm arm_16k arm_fleet arm_full)
 # The commits of all releases, oldest first.
 RELEASES=(8d7e5378 fb62abe6 5ba8924c)
 read -ra checked_releases <<<"${TIDEWIRE_RELEASES:-${RELEASES[*]}}"
@@ -25,17 +28,15 @@ trap 'rm -rf "$work" "$repository"' EXIT
 rm -rf "$repository"
 git clone --quiet --bare "$here" "$repository"
 url=file://$repository
-binary=$CARGO_TARGET_DIR/demo/tidewire
 
 fail() {
   echo "release-check: $*" >&2
   exit 1
 }
-build() { cargo build --locked --profile demo -p tidewire "$@"; }
 demo() { (cd "$work" && "$here/.ci/isolate.sh" "$@" demo --for 5s view:=false </dev/null); }
 # Debug assertions enable Rust's checks of unsafe code, which put this message into the binary.
 no_assertions() { [[ $(grep -ca 'unsafe precondition(s) violated' "$1") == 0 ]] || fail "$1 has debug assertions"; }
-# install_commit COMMIT FOLDER PROFILE: installs `tidewire` by git URL.
+# install_commit COMMIT FOLDER OPTION...: installs `tidewire` by git URL, with these options of `cargo install`.
 install_commit() {
   local commit wrapper
   commit=$(git rev-parse "$1")
@@ -43,12 +44,14 @@ install_commit() {
   # builds by the wrapper's path, so each commit gets a wrapper that does nothing.
   wrapper=$CARGO_TARGET_DIR/installed-rustc-${commit:0:8}
   printf '#!/bin/sh\nexec "$@"\n' | install -D /dev/stdin "$wrapper"
-  RUSTC_WORKSPACE_WRAPPER=$wrapper cargo install --locked --git "$url" --rev "$commit" --root "$2" --profile "$3" tidewire
+  RUSTC_WORKSPACE_WRAPPER=$wrapper cargo install --locked --git "$url" --rev "$commit" --root "$2" "${@:3}" tidewire
 }
-# Sets $ready to TIDEWIRE_BINARY, or to a binary built now.
+# install_head FOLDER [OPTION...]: the profile `demo` differs from cargo's default in its symbols alone, and has most dependencies built.
+install_head() { install_commit HEAD "$1" --profile demo "${@:2}"; }
+# Sets $ready to TIDEWIRE_BINARY, or to the binary that the step `installed` checks.
 ready_binary() {
-  [[ -n ${TIDEWIRE_BINARY:-} ]] || build
-  ready=$(realpath "${TIDEWIRE_BINARY:-$binary}")
+  [[ -n ${TIDEWIRE_BINARY:-} ]] || install_head "$work/installed"
+  ready=$(realpath "${TIDEWIRE_BINARY:-$work/installed/bin/tidewire}")
 }
 # portable_binary PACKAGE MACHINE: sets $portable to the binary that the variable PACKAGE_MACHINE names, or to one built now.
 portable_binary() {
@@ -120,12 +123,9 @@ tutorial() {
 }
 
 installed() {
-  # The profile `demo` differs from cargo's default in its symbols alone, and has most dependencies built.
-  install_commit HEAD "$work/installed" demo
+  install_head "$work/installed"
   no_assertions "$work/installed/bin/tidewire"
   demo installed/bin/tidewire
-  # Later steps take this binary, instead of compiling the same sources again.
-  TIDEWIRE_BINARY=${TIDEWIRE_BINARY:-$work/installed/bin/tidewire}
 }
 
 packages() {
@@ -147,7 +147,8 @@ packages() {
 
 # Runs the steps of the Containerfile without a container engine, once.
 build_image() {
-  [[ ! -e $work/image ]] || return 0
+  [[ ! -e $work/image/config.json ]] || return 0
+  rm -rf "$work/image"
   ready_binary
   deploy/package.sh "$ready" "$work/packages"
   unshare --mount "$python" -B tests/release/image.py deploy/Containerfile "$work/packages" "$cache" "$work/image"
@@ -249,7 +250,8 @@ wheel() {
 without_cyclone() {
   cargo tree --locked -p tidewire --no-default-features --edges normal,build --prefix none >"$work/tree"
   ! grep -E '^(cyclors|cmake|openssl-sys) ' "$work/tree" || fail "a build without Cyclone DDS must not compile these"
-  build --no-default-features
+  install_head "$work/without-cyclone" --no-default-features
+  local binary=$work/without-cyclone/bin/tidewire
   ! ldd "$binary" | grep -E 'libstdc\+\+|libssl' || fail "a build without Cyclone DDS must not link these"
   demo "$binary"
   code=0
@@ -269,7 +271,7 @@ released_binary() {
   [[ ! -e $old ]] || return 0
   # The checks need what a release says and stores, and not its speed. Optimising it would take most of the time of its build.
   CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false CARGO_PROFILE_DEV_OVERFLOW_CHECKS=false \
-    install_commit "$release" "$cache/released-$release" dev
+    install_commit "$release" "$cache/released-$release" --profile dev
 }
 
 released() {
@@ -361,8 +363,14 @@ soaks() {
   .ci/isolate.sh "$soak" day
 }
 
-(($#)) || set -- program without_rustdds tutorial installed packages container kubernetes wheel without_cyclone released upgrade \
-  released_tests edge_packages edge_container arm arm_16k arm_fleet arm_full soaks
 for step; do
-  stage "$step" "$step"
+  [[ " ${ALL_STEPS[*]} " == *" $step "* ]] || fail "$step is not a step; these are: ${ALL_STEPS[*]}"
 done
+# These variables replace a build or leave out releases.
+replaced=$(compgen -e | grep -m 1 -xE 'TIDEWIRE_(BINARY|RELEASE[DS]|(EDGE_)?(X86_64|AARCH64))' || true)
+open_record "$cache/release-check" "${replaced:+$replaced is set}"
+if (($#)); then
+  run_steps "$@"
+else
+  resume_steps "${ALL_STEPS[@]}"
+fi

@@ -46,6 +46,7 @@ mod one_reader;
 mod own_files;
 mod power_cuts;
 mod read_only;
+mod release_steps;
 mod releases;
 mod replicas;
 mod resources;
