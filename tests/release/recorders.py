@@ -85,14 +85,32 @@ class Api:
         lines = (f"load,point=p{point} batch={batch}i{stamp}\n" for point in range(POINTS))
         return self.call("/write?db=tidewire", "".join(lines), f"batch-{batch}")
 
-    def expect_batches(self, count: int) -> bool:
+    def sql(self, statement: str) -> list[str]:
+        """The rows of a statement, as lines of CSV."""
+        query = urllib.parse.urlencode({"q": statement, "format": "csv"})
+        return self.call(f"/api/v1/sql?{query}").splitlines()[1:]
+
+    def expect_batches(self, count: int, condition: str = "") -> bool:
         """Fails unless a query returns each row of the first batches exactly once."""
-        query = urllib.parse.urlencode({"q": "SELECT batch, point FROM load", "format": "csv"})
-        rows = self.call(f"/api/v1/sql?{query}").splitlines()[1:]
+        rows = self.sql(f"SELECT batch, point FROM load {condition}")
         written = [f"{batch},p{point}" for batch in range(count) for point in range(POINTS)]
         lacking = sorted(set(written) - set(rows))[:5]
         what = f"{self.host}:{self.port} has {len(rows)} of {len(written)} rows, without {lacking}"
         expect(sorted(rows) == sorted(written), what)
+        return True
+
+    def expect_results(self, count: int) -> bool:
+        """Checks the first batches while more are written. A scan, an aggregate and InfluxQL each reach a group in their own way."""
+        condition = f"WHERE batch < {count}"
+        self.expect_batches(count, condition)
+
+        total = sum(range(count))
+        sums = self.sql(f"SELECT point, sum(batch) FROM load {condition} GROUP BY point")
+        expect(sorted(sums) == sorted(f"p{point},{total}" for point in range(POINTS)), f"the sums are not {total}: {sums}")
+
+        query = urllib.parse.urlencode({"db": "tidewire", "q": f"SELECT sum(batch) FROM load {condition}"})
+        (result,) = json.loads(self.call(f"/query?{query}"))["results"]
+        expect("series" in result and result["series"][0]["values"][0][1] == total * POINTS, f"InfluxQL gives {result}")
         return True
 
     def cluster(self) -> Any:
