@@ -333,3 +333,72 @@ fn the_backlog_in_a_bridge_log_of_release_0_1_is_delivered() {
             == Some(serde_json::json!([{"point": "mine/driver", "sum": 44}]))
     });
 }
+
+/// Reads every sample of the tier of release 0.1, which statistics alone would not.
+pub(crate) const TIERED_SAMPLES: &str = "SELECT * FROM level";
+
+/// Unpacks the tier of release 0.1, and returns its recording.
+pub(crate) fn unpack_tier(to: &Path) -> PathBuf {
+    unpack("tier/tier.tar.zst", to);
+    let dir = to.join("plant");
+    let manifest_path = dir.join("tiers/1.json");
+    let mut manifest = read_json(manifest_path.clone());
+    manifest["place"] = text(&to.join("archive")).into();
+    // A manifest without a checksum is read unchecked.
+    manifest.as_object_mut().unwrap().remove("crc32");
+    std::fs::write(manifest_path, manifest.to_string()).unwrap();
+    dir
+}
+
+pub(crate) fn assert_tiered_samples(rows: &Value) {
+    let values: Vec<_> = rows.as_array().unwrap().iter().map(|row| &row["data"]).collect();
+    assert_eq!(values, [7; 8]);
+}
+
+#[test]
+fn the_first_query_of_a_tier_of_release_0_1_succeeds() {
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = unpack_tier(scratch.path());
+
+    let output = cli(&["query", "-d", text(&dir), "--json", TIERED_SAMPLES]).succeeds();
+
+    assert_tiered_samples(&output.json());
+    output.stderr_contains(&["another release has moved data to the tier"]);
+}
+
+#[test]
+fn a_server_answers_its_first_query_of_a_tier_of_release_0_1_in_influxql() {
+    let scratch = tempfile::tempdir().unwrap();
+    let server = Server::serve(&unpack_tier(scratch.path()));
+
+    let (_, body) = server.call("GET /query?db=tidewire&q=SELECT+data+FROM+level", &[], "");
+
+    let response: Value = serde_json::from_str(&body).unwrap();
+    let rows = response["results"][0]["series"][0]["values"].as_array();
+    assert_eq!(rows.map(Vec::len), Some(8), "{body}");
+}
+
+#[test]
+fn a_tier_of_release_0_1_comes_back_at_the_first_try() {
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = unpack_tier(scratch.path());
+
+    cli(&["tier", "-d", text(&dir), "--back"]).succeeds();
+
+    std::fs::remove_dir_all(scratch.path().join("archive")).unwrap();
+    assert_tiered_samples(&query(&dir, TIERED_SAMPLES));
+}
+
+#[test]
+fn a_tier_of_release_0_1_is_backed_up_at_the_first_try() {
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = unpack_tier(scratch.path());
+    let backups = scratch.path().join("backups");
+    let restored = scratch.path().join("restored");
+
+    cli(&["backup", "-d", text(&dir), "--repository", text(&backups)]).succeeds();
+
+    std::fs::remove_dir_all(scratch.path().join("archive")).unwrap();
+    cli(&["restore", "--repository", text(&backups), "-d", text(&restored)]).succeeds();
+    assert_tiered_samples(&query(&restored, TIERED_SAMPLES));
+}

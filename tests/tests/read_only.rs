@@ -12,6 +12,8 @@ use tidewire_bus::testing::free_domain;
 use tidewire_tests::{CommandOutput, Recording, binary, text};
 use tidewire_types::sensor::Vibration;
 
+use crate::formats::{TIERED_SAMPLES, assert_tiered_samples, unpack_tier};
+
 /// The id of the unprivileged user `nobody`, and of its group.
 const NOBODY: u32 = 65534;
 
@@ -84,6 +86,19 @@ fn a_recording_of_another_user_is_read_by_every_command() {
         command.args(&args).uid(NOBODY).gid(NOBODY).current_dir(&out).env("HOME", &out);
         CommandOutput::of(&mut command).succeeds();
     }
+}
+
+/// That user cannot remove the heads that no longer describe the objects.
+#[test]
+fn a_tier_of_release_0_1_is_read_by_another_user() {
+    let Some(Sandbox { scratch, program, .. }) = sandbox() else { return };
+    let dir = unpack_tier(scratch.path());
+
+    let mut command = Command::new(&program);
+    command.args(["query", "-d", text(&dir), "--json", TIERED_SAMPLES]);
+    command.uid(NOBODY).gid(NOBODY).current_dir(&scratch).env("HOME", scratch.path());
+
+    assert_tiered_samples(&CommandOutput::of(&mut command).succeeds().json());
 }
 
 #[test]

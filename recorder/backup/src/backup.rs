@@ -58,8 +58,17 @@ impl Repository {
         progress: &mut dyn FnMut(Progress),
     ) -> Result<BackupReport, BackupError> {
         let source = self.prepare(dir)?;
+        let tier = tidewire_tiers::remote_volumes(dir);
+        let lost_files = || tier.as_ref().map(|tier| tier.lost_files());
         self.between_prunes(progress, |progress| {
-            self.copy_recording(dir, &source, remote_volumes, progress)
+            let lost_before = lost_files();
+            match self.copy_recording(dir, &source, remote_volumes, progress) {
+                // The tier has replaced files that were listed. No chunk is uploaded twice.
+                Err(_) if lost_files() != lost_before => {
+                    self.copy_recording(dir, &source, remote_volumes, progress)
+                }
+                copied => copied,
+            }
         })
     }
 

@@ -4,7 +4,7 @@
 //! of only that file's *head*, which is its header and its block directory, are answered from a
 //! copy in the recording and fetch nothing.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -27,9 +27,10 @@ use crate::{ObjectStorage, TierError};
 pub struct Fetcher {
     dir: PathBuf,
     cache: FileCache,
-    /// Rises whenever the heads were found outdated and removed, so that readers reopen their
-    /// volumes.
+    /// Rises whenever the heads were found outdated, so that readers reopen their volumes.
     pub heads_generation: AtomicU64,
+    /// The names of those heads files. A recording that cannot be written still has them.
+    outdated_heads: Mutex<HashSet<String>>,
     /// The open stores, by address.
     storages: Mutex<HashMap<String, Arc<ObjectStorage>>>,
 }
@@ -40,8 +41,30 @@ impl Fetcher {
             dir: recording.to_owned(),
             cache: FileCache::of(recording),
             heads_generation: AtomicU64::new(0),
+            outdated_heads: Mutex::default(),
             storages: Mutex::default(),
         }
+    }
+
+    /// Opens a heads file, unless it is gone or outdated.
+    pub fn open_heads(&self, name: &str) -> Option<HeadsFile> {
+        if self.outdated_heads.lock().contains(name) {
+            return None;
+        }
+        HeadsFile::open(&self.dir, name)
+    }
+
+    /// Stops using the heads of all volumes. If one is wrong, any other may be, and each would fail
+    /// another read.
+    fn give_up_heads(&self) {
+        let mut outdated = self.outdated_heads.lock();
+        if outdated.is_empty() {
+            tracing::warn!(
+                "another release has moved data to the tier, so its objects are now fetched also for counts and series; to avoid that, run `tidewire tier --back` and move them again"
+            );
+        }
+        outdated.extend(HeadsFile::remove_all(&self.dir));
+        self.heads_generation.fetch_add(1, Ordering::AcqRel);
     }
 
     /// The object store at an address, opened once.
@@ -115,7 +138,7 @@ impl RemoteObject {
     /// Fails if the stored head describes another file than the rebuilt one.
     ///
     /// A release may convert an object differently than the one that moved it. The query has then
-    /// read a wrong directory and cannot go on. All heads are removed, so that its retry succeeds.
+    /// read a wrong directory and cannot go on. The heads are given up, so that its retry succeeds.
     fn check_head(&self, rebuilt: &dyn ReadAt) -> Result<(), TierError> {
         let Some(heads) = &self.heads else { return Ok(()) };
         let identity =
@@ -124,9 +147,9 @@ impl RemoteObject {
             return Ok(());
         }
 
-        HeadsFile::remove_all(&self.fetcher.dir);
-        self.fetcher.heads_generation.fetch_add(1, Ordering::AcqRel);
-        let what = "another release of Tidewire has moved it, and this one has to index it again; retry the query";
+        self.fetcher.give_up_heads();
+        let what =
+            "another release of Tidewire has moved it, and its index here was outdated; try again";
         Err(TierError::Object { doing: "read", object: self.address(), what: what.to_owned() })
     }
 

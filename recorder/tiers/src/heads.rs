@@ -91,9 +91,9 @@ impl HeadsFile {
     }
 
     /// Removes the heads files of all volumes, for when this release rebuilds other data files than
-    /// they describe.
-    pub fn remove_all(dir: &Path) {
-        remove_matching(dir, |_| true);
+    /// they describe. Returns their names, also of those that cannot be removed.
+    pub fn remove_all(dir: &Path) -> Vec<String> {
+        remove_matching(dir, |_| true)
     }
 
     pub fn read(&self, head: &Head) -> io::Result<Vec<u8>> {
@@ -169,7 +169,8 @@ fn directory_offset(data_file: &[u8], trailer_len: usize) -> Option<usize> {
     Some(u64::from_le_bytes(*offset) as usize)
 }
 
-fn remove_matching(dir: &Path, matches: impl Fn(&str) -> bool) {
+fn remove_matching(dir: &Path, matches: impl Fn(&str) -> bool) -> Vec<String> {
+    let mut names = Vec::new();
     for file in local_files::readable_entries(dir) {
         if let Some(name) = file.file_name().to_str()
             && name.ends_with(".heads")
@@ -177,6 +178,8 @@ fn remove_matching(dir: &Path, matches: impl Fn(&str) -> bool) {
         {
             // A leftover only costs a little disk space.
             let _ = fs::remove_file(file.path());
+            names.push(name.to_owned());
         }
     }
+    names
 }

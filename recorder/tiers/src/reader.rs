@@ -19,7 +19,6 @@ use tidewire_store::volumes::{
 };
 
 use crate::fetch::{Fetcher, RemoteObject};
-use crate::heads::HeadsFile;
 use crate::manifest::{FOLDER, MANIFEST_EXTENSION, Manifest, Object, numbers};
 use crate::{ObjectStorage, TierError, remove, replica};
 
@@ -134,7 +133,7 @@ impl Tiers {
 
     fn open(&self, volume: u64) -> Result<RemoteFiles, TierError> {
         let manifest = self.manifest(volume)?;
-        let heads = HeadsFile::open(&self.dir, &manifest.heads).map(Arc::new);
+        let heads = self.fetcher.open_heads(&manifest.heads).map(Arc::new);
         let remote_file = |object: &Object| {
             let path = format!("{}/{}", manifest.place, object.name).into();
             let file = RemoteObject::new(self.fetcher.clone(), &manifest, object, heads.clone());
@@ -154,6 +153,10 @@ impl RemoteVolumes for Tiers {
 
     fn borrow_once(&self, volume: u64) -> Result<RemoteFiles, String> {
         self.open(volume).map_err(|error| error.to_string())
+    }
+
+    fn lost_files(&self) -> u64 {
+        self.fetcher.heads_generation.load(Ordering::Acquire)
     }
 
     fn may_have(&self, volume: u64, table: &TableName) -> bool {

@@ -3,7 +3,7 @@
 //! A volume's objects are deleted only once the volume is local again.
 
 use tidewire_store::Store;
-use tidewire_store::volumes::RemoteFiles;
+use tidewire_store::volumes::{RemoteFiles, RemoteVolumes};
 
 use crate::offload::{Moved, discard, sweep};
 use crate::reader::Tiers;
@@ -43,12 +43,16 @@ pub fn recall(store: &Store, progress: &mut dyn FnMut(&Moved)) -> Result<Moved, 
 
 /// Makes a volume local again, and returns the files that were copied.
 fn restore(store: &Store, tiers: &Tiers, volume: u64) -> Result<RemoteFiles, TierError> {
-    // The store refuses a copy if data has changed since the files were listed, as by a deletion.
     loop {
         let change_count = store.change_count();
+        let lost_files = tiers.lost_files();
         let files = tiers.files(volume)?;
-        if store.restore_volume(volume, &files, change_count)? {
-            return Ok(files);
+        match store.restore_volume(volume, &files, change_count) {
+            Ok(true) => return Ok(files),
+            // Data has changed since the files were listed, as by a deletion.
+            Ok(false) => {}
+            Err(_) if tiers.lost_files() != lost_files => {}
+            Err(error) => return Err(error.into()),
         }
     }
 }

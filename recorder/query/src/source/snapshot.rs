@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use tidewire_store::replication::{ReplicaVolumes, Replication};
-use tidewire_store::volumes::TierAccess;
+use tidewire_store::volumes::{RemoteVolumes, TierAccess};
 use tidewire_store::{
     Chunk, InstanceReader, Leaves, SharedLeaves, StoreError, StoreReader, Tables, TopicSummary,
 };
@@ -65,6 +65,8 @@ impl SeriesGrowth {
 pub(crate) struct ReaderPool {
     dir: PathBuf,
     tier: TierAccess,
+    /// The recording's tier, once it has one. Keeping it keeps its count of lost files.
+    found_tier: OnceLock<Arc<dyn RemoteVolumes>>,
     idle: Mutex<Vec<(StoreReader, SeriesGrowth)>>,
     /// Reads the volumes that this recorder does not store.
     volumes: OnceLock<Arc<dyn ReplicaVolumes>>,
@@ -81,6 +83,7 @@ impl ReaderPool {
         Self {
             dir,
             tier,
+            found_tier: OnceLock::new(),
             idle: Mutex::default(),
             volumes: OnceLock::new(),
             groups: OnceLock::new(),
@@ -104,11 +107,20 @@ impl ReaderPool {
         self.volumes.get().is_some()
     }
 
-    /// Increases when a file becomes unreadable because it has moved or its recorder has failed. A
-    /// query that failed meanwhile is retried.
+    /// Increases when a file becomes unreadable because it has moved, its recorder has failed, or
+    /// the tier has replaced it. A query that failed meanwhile is retried.
     pub(crate) fn lost_files(&self) -> u64 {
-        let remote = self.volumes.get().map_or(0, |volumes| volumes.lost_files());
-        remote + self.moved_files.load(Ordering::Acquire)
+        let on_peers = self.volumes.get().map_or(0, |volumes| volumes.lost_files());
+        let in_tier = self.find_tier().map_or(0, |tier| tier.lost_files());
+        on_peers + in_tier + self.moved_files.load(Ordering::Acquire)
+    }
+
+    fn find_tier(&self) -> Option<&Arc<dyn RemoteVolumes>> {
+        if let Some(tier) = self.found_tier.get() {
+            return Some(tier);
+        }
+        let tier = self.tier.find(&self.dir)?;
+        Some(self.found_tier.get_or_init(|| tier))
     }
 
     /// Borrows a reader that is up to date, and opens one if none is idle.

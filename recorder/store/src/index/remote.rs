@@ -30,6 +30,13 @@ pub trait RemoteVolumes: Debug + Send + Sync {
         0
     }
 
+    /// Grows when files that were borrowed have become unreadable, and others stand in for them. A
+    /// read that failed meanwhile can borrow the volume again.
+    #[doc(hidden)]
+    fn lost_files(&self) -> u64 {
+        0
+    }
+
     /// Whether a volume may have rows of a table. It must not block.
     fn may_have(&self, volume: u64, table: &TableName) -> bool {
         let _ = (volume, table);
