@@ -3,10 +3,10 @@
 # prerequisites. Steps that install by git URL use the last commit.
 #   .ci/release-check.sh            runs those of ALL_STEPS that have not yet passed on this commit, and reports on all
 #   .ci/release-check.sh STEP...    runs these, also if they have passed
-# TIDEWIRE_BINARY names a binary that `container`, `kubernetes`, `upgrade`, `arm` and `arm_16k` take instead of building one.
+# TIDEWIRE_BINARY names a binary that `container`, `kubernetes`, `upgrade`, `stored`, `arm` and `arm_16k` take instead of building one.
 # These variables do the same for the builds of deploy/portable.sh: TIDEWIRE_X86_64, TIDEWIRE_AARCH64, TIDEWIRE_EDGE_X86_64 and
 # TIDEWIRE_EDGE_AARCH64.
-# TIDEWIRE_RELEASES limits `released`, `upgrade` and `released_tests` to some of the releases' commits.
+# TIDEWIRE_RELEASES limits `released`, `upgrade`, `stored` and `released_tests` to some of the releases' commits.
 # docs/development/testing.md says what each step checks and needs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -16,7 +16,7 @@ source .ci/steps.sh
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/tidewire
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target}
 # Steps that share a build follow each other.
-ALL_STEPS=(program without_rustdds tutorial installed container kubernetes without_cyclone released upgrade
+ALL_STEPS=(program without_rustdds tutorial installed container kubernetes without_cyclone released upgrade stored
   released_tests packages wheel soaks edge_container edge_packages arm arm_16k arm_fleet arm_full)
 # The commits of all releases, oldest first.
 RELEASES=(8d7e5378 fb62abe6 5ba8924c)
@@ -286,14 +286,19 @@ released() {
   done
 }
 
-# A rolling upgrade from each release under writes, then a second group.
-upgrade() {
+# from_each_release NAME: runs tests/release/NAME.py with the binary of each release and today's.
+from_each_release() {
   ready_binary
   for release in "${checked_releases[@]}"; do
     released_binary "$release"
-    check upgrade.py "$old" "$ready" "$work/upgrade-$release"
+    echo "$1: from $release" >&2
+    check "$1.py" "$old" "$ready" "$work/$1-$release"
   done
 }
+
+upgrade() { from_each_release upgrade; }
+
+stored() { from_each_release stored; }
 
 released_tests() {
   # All releases share one clone, so that today's crates are compiled once.
