@@ -143,6 +143,10 @@ fn alert_once_evaluates_the_rules_a_single_time() {
     let calm = evaluate_once(&hot.replace("> 90", "> 99"), &[]).succeeds();
     assert!(calm.out.contains("nothing would fire"), "{calm}");
 
+    let misspelt = "{query: \"SELECT site, max(CASE WHEN site = 'olso' THEN celsius END) AS c \
+                    FROM pump GROUP BY site\", when: c > 90}";
+    evaluate_once(misspelt, &[]).succeeds().stderr_contains(&["`c` is NULL in every row"]);
+
     let influxql = "{influxql: SELECT last(celsius) FROM pump GROUP BY site, when: last < 30}";
     assert!(evaluate_once(influxql, &[]).fails(1).out.contains("site=bergen"));
 

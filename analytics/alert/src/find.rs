@@ -102,6 +102,19 @@ pub(crate) fn evidence(rule: &Rule, result: &ResultSet) -> BTreeMap<Labels, Evid
     evidence
 }
 
+/// A column that the condition tests, and that is null for every series, as after a misspelt name
+/// in the query.
+pub(crate) fn null_column<'r>(rule: &'r Rule, result: &ResultSet) -> Option<&'r str> {
+    // An aggregate of no rows has one row of nulls, but no labels.
+    let has_series = !result.rows.is_empty() && !label_columns(rule, result).ok()?.is_empty();
+    let tests_for_null = rule.words_of_when().any(|word| word.eq_ignore_ascii_case("null"));
+    if !has_series || tests_for_null {
+        return None;
+    }
+    let is_all_null = |index: usize| result.rows.iter().all(|row| row[index].is_null());
+    rule.words_of_when().find(|word| result.column(word).is_some_and(is_all_null))
+}
+
 /// The columns that become labels, and so identify an alert.
 fn label_columns(rule: &Rule, result: &ResultSet) -> Result<Vec<usize>, EvaluationError> {
     if rule.by.is_empty() {
@@ -359,6 +372,23 @@ mod tests {
         let many: Vec<Value> =
             (0..=MAX_ALERTS_PER_RULE).map(|i| json!([format!("p{i}"), "C", 1.0, 1])).collect();
         assert!(found("when: id = 1", &result(&many)).unwrap_err().contains("group the rows"));
+    }
+
+    #[test]
+    fn a_tested_column_is_named_if_it_is_null_for_every_series() {
+        let null_column_of = |when: &str, result: &ResultSet| {
+            let text = format!("alerts: {{hot: {{query: SELECT 1, when: {when}}}}}");
+            let rules = Rules::parse("r.yaml", &text).unwrap();
+            null_column(&rules.rules[0], result).map(str::to_owned)
+        };
+        let blank = result(&[json!(["p1", "C", null, 1]), json!(["p2", "C", null, 2])]);
+        assert_eq!(null_column_of("id > 0 AND celsius > 90", &blank).as_deref(), Some("celsius"));
+        assert_eq!(null_column_of("id > 0", &blank), None);
+        assert_eq!(null_column_of("celsius IS NULL", &blank), None);
+
+        let one_value = result(&[json!(["p1", "C", null, 1]), json!(["p2", "C", 20.0, 2])]);
+        assert_eq!(null_column_of("celsius > 90", &one_value), None);
+        assert_eq!(null_column_of("celsius > 90", &result(&[])), None);
     }
 
     #[test]

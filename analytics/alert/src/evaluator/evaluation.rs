@@ -22,7 +22,9 @@ use crate::alert::{Labels, NAME_LABEL, RULE_LABEL, SUMMARY, fingerprint, local_t
 use crate::alert_state::{ActiveAlerts, AlertOrigin, AlertTiming};
 use crate::anomalies;
 use crate::error::EvaluationError;
-use crate::find::{Finding, MAX_ALERTS_PER_RULE, evidence, find, undefined_placeholder};
+use crate::find::{
+    Finding, MAX_ALERTS_PER_RULE, evidence, find, null_column, undefined_placeholder,
+};
 use crate::hold::{Evidence, MissedAlert};
 use crate::notification::{AlertPlace, Notification};
 use crate::recording::Recording;
@@ -82,6 +84,12 @@ impl Evaluation<'_> {
             self.warn_once("has a query with a note", &result.notes.join("; "));
         }
         self.progress.report.notes.clone_from(&result.notes);
+        // This raises no `RuleError`, since a query may have a value only during a fault.
+        if let Some(column) = null_column(self.rule, result) {
+            let note = format!("`{column}` is NULL in every row; check the names in the query");
+            self.warn_once("has no value to test", &note);
+            self.progress.report.notes.push(note);
+        }
         let mut found = self.find(result)?;
 
         self.forget_other_queries(&subjects);
