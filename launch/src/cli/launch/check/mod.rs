@@ -28,7 +28,10 @@ pub fn check(file: &Path, args: &[String]) -> Result<Findings, GraphError> {
 
 fn check_alert_rules(file: &Path) -> Result<Findings, GraphError> {
     match Rules::load(file) {
-        Ok(rules) => Ok(Findings::fine(number(rules.names().count() as u64, "alert rule"))),
+        Ok(rules) => {
+            let count = number(rules.names().count() as u64, "alert rule");
+            Ok(Findings::fine(format!("{count}; `tidewire alert --once` checks the columns too")))
+        }
         Err(RulesError::Invalid { problems }) => Err(GraphError::Invalid { problems }),
         Err(RulesError::Read { path, source }) => Err(GraphError::Read { path, source }),
     }
