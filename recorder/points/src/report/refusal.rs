@@ -64,9 +64,12 @@ impl Refusal {
         match self {
             Self::Unparsable { line, reason, .. } => PointError::in_line(*line, reason),
             Self::Conflict { line, field, found, known, .. } => {
+                let example = example_in_line(*known);
                 let found = found.name();
                 let known = known.name();
-                let reason = format!("the field is of type {known}, and this is of type {found}");
+                let reason = format!(
+                    "the field is of type {known}, and this is of type {found}; write it like {example}"
+                );
                 PointError { member: Some(field.clone()), ..PointError::in_line(*line, reason) }
             }
             Self::Name { line, .. } => {
@@ -79,6 +82,17 @@ impl Refusal {
             }
             Self::TooOld { line } => PointError::in_line(*line, TOO_OLD),
         }
+    }
+}
+
+/// How line protocol writes a value of a kind.
+fn example_in_line(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Float => "1.5 or 1",
+        Kind::Integer => "1i",
+        Kind::Unsigned => "1u",
+        Kind::Boolean => "true",
+        Kind::Text => "\"text\"",
     }
 }
 
