@@ -231,6 +231,23 @@ fn links_lead_somewhere() {
 }
 
 #[test]
+fn the_figures_of_the_readme_are_those_of_the_page_on_performance() {
+    let number = Regex::new(r"\d+([,.]\d+)*").unwrap();
+    let page = read(&root().join("docs/reference/performance.md"));
+    let measured: BTreeSet<&str> = number.find_iter(&page).map(|found| found.as_str()).collect();
+
+    let readme = read(&root().join("README.md"));
+    let section = readme.split("\n## ").find(|section| section.starts_with("Performance")).unwrap();
+    let rows = section.lines().filter(|line| line.starts_with('|'));
+    let mut quoted: Vec<&str> =
+        rows.flat_map(|row| number.find_iter(row)).map(|found| found.as_str()).collect();
+    assert!(!quoted.is_empty());
+
+    quoted.retain(|figure| !measured.contains(figure));
+    assert!(quoted.is_empty(), "only the README has {quoted:?}");
+}
+
+#[test]
 fn no_page_links_to_the_unpublished_repository() {
     let mut files = pages();
     files.push(root().join("docs/book.toml"));
