@@ -6,6 +6,7 @@ alerts:
     text: "{point} is unusual in {topic}: {fields}"
 
   # A limit on a value. It also tells you when a machine stops reporting.
+  # For a broker's rows, group by `topic`, unless a pattern names the {point}.
   # too-hot:
   #   query: SELECT point, last(celsius) AS celsius FROM temperature WHERE time > now() - interval '5 minutes' GROUP BY point
   #   when: celsius > 90
