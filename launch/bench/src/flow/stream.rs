@@ -20,6 +20,9 @@ use crate::figure::quantile;
 
 const NS_PER_SECOND: i64 = 1_000_000_000;
 
+/// The two clocks are compared this often, so that at least one comparison is not interrupted.
+const CLOCK_READINGS: usize = 5;
+
 /// Missing samples count as lost once nothing has arrived for this many seconds.
 const QUIET_SECONDS: u32 = 2;
 
@@ -202,10 +205,21 @@ fn recorded_latency(arrivals: &[Arrival], seconds: u32) -> Latency {
 /// When the clock of a sample's source time began. ddsperf 0.10 counts from the Unix epoch, and
 /// ddsperf 11 from the machine's start.
 fn source_epoch_ns(arrival: &Arrival) -> i64 {
+    if arrival.source_ns > uptime_ns() {
+        return 0;
+    }
+    // Any pause between the readings of the two clocks would be taken off each latency, and the first
+    // call of `now_ns` takes longer than a sample does.
+    let boot_times = (0..CLOCK_READINGS).map(|_| {
+        let uptime_ns = uptime_ns();
+        now_ns() - uptime_ns
+    });
+    boot_times.fold(i64::MAX, i64::min)
+}
+
+fn uptime_ns() -> i64 {
     let uptime = clock_gettime(ClockId::Monotonic);
-    let now_ns = now_ns();
-    let uptime_ns = uptime.tv_sec * NS_PER_SECOND + uptime.tv_nsec;
-    if arrival.source_ns <= uptime_ns { now_ns - uptime_ns } else { 0 }
+    uptime.tv_sec * NS_PER_SECOND + uptime.tv_nsec
 }
 
 #[cfg(test)]
