@@ -106,9 +106,7 @@ pub(crate) fn evidence(rule: &Rule, result: &ResultSet) -> BTreeMap<Labels, Evid
 /// in the query.
 pub(crate) fn null_column<'r>(rule: &'r Rule, result: &ResultSet) -> Option<&'r str> {
     // An aggregate of no rows has one row of nulls, but no labels.
-    let has_series = !result.rows.is_empty() && !label_columns(rule, result).ok()?.is_empty();
-    let tests_for_null = rule.words_of_when().any(|word| word.eq_ignore_ascii_case("null"));
-    if !has_series || tests_for_null {
+    if result.rows.is_empty() || label_columns(rule, result).ok()?.is_empty() {
         return None;
     }
     let is_all_null = |index: usize| result.rows.iter().all(|row| row[index].is_null());
@@ -384,7 +382,6 @@ mod tests {
         let blank = result(&[json!(["p1", "C", null, 1]), json!(["p2", "C", null, 2])]);
         assert_eq!(null_column_of("id > 0 AND celsius > 90", &blank).as_deref(), Some("celsius"));
         assert_eq!(null_column_of("id > 0", &blank), None);
-        assert_eq!(null_column_of("celsius IS NULL", &blank), None);
 
         let one_value = result(&[json!(["p1", "C", null, 1]), json!(["p2", "C", 20.0, 2])]);
         assert_eq!(null_column_of("celsius > 90", &one_value), None);
