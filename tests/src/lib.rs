@@ -91,12 +91,16 @@ pub fn edge_binary() -> PathBuf {
 
 fn built_program(name: &str) -> PathBuf {
     let this_program = std::env::current_exe().expect("a test knows its own path");
-    // Cargo puts programs into the profile's folder, and tests somewhere below it.
-    let mut folders = this_program.ancestors().skip(1);
-    let profile = folders.find(|folder| folder.join("build").is_dir());
-    let path = profile.expect("a test runs in Cargo's target folder").join(name);
-    assert!(path.exists(), "{} is missing; run the tests with .ci/test.sh", path.display());
-    path
+    // Cargo puts programs such as `tidewire-soak` into the profile's folder, and tests below it.
+    // That folder may hold nothing else, since deploy/portable.sh builds in another one.
+    let mut candidates = this_program.ancestors().skip(1).map(|folder| folder.join(name));
+    let nearest = candidates.find(|path| path.is_file());
+    nearest.unwrap_or_else(|| {
+        panic!(
+            "{name} is neither beside nor above {}; run the tests with .ci/test.sh",
+            this_program.display()
+        )
+    })
 }
 
 /// Signals other threads to stop when it is dropped, including when a test fails.
