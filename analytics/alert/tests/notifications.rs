@@ -3,6 +3,7 @@
 //! The rules run on a thread. They query a recording that the test is still writing, or listen to
 //! anomalies on a bus. Their alerts go to a mock webhook or to the topic `alert`.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -13,6 +14,7 @@ use std::thread::{JoinHandle, spawn};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use tidewire_alert::service::{AlertService, ServiceOptions};
 use tidewire_alert::{AlertError, AlertStats, Options, Pauses, Rules, Status, run};
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, Reader, now_ns};
@@ -230,6 +232,34 @@ fn a_webhook_gets_each_change_once_despite_refusals_and_a_restart() {
     assert_eq!(last.status, "resolved");
     assert_eq!(last.points, ["<b>p 2"]);
     assert_eq!(running.stop().firing, 0);
+    assert!(webhook.requests.try_recv().is_err());
+}
+
+/// A server answers requests while it is still reading its saved rules.
+#[test]
+fn tests_that_are_asked_for_before_the_rules_are_loaded_are_sent() {
+    let dir = tempfile::tempdir().unwrap();
+    let webhook = MockWebhook::listen(0);
+    let file = format!("send: {{webhook: {{url: '{}', headers: {{X-Token: t 1}}}}}}", webhook.url);
+    let service = AlertService::start(ServiceOptions {
+        file: Some(Rules::parse("alerts.yaml", &file).unwrap()),
+        dashboard: "http://localhost".to_owned(),
+        dir: dir.path().to_owned(),
+        open_engine: Box::new(|| unreachable!("no rule has a query")),
+        participant: None,
+        cluster: None,
+        pauses: Pauses::default(),
+    })
+    .unwrap();
+
+    service.send_test();
+    service.send_test();
+    service.configure(BTreeMap::new(), Vec::new());
+
+    for _ in 0..2 {
+        assert_eq!(webhook.next().first_summary, "This is a test from Tidewire's dashboard.");
+    }
+    service.stop();
     assert!(webhook.requests.try_recv().is_err());
 }
 

@@ -43,11 +43,14 @@ pub(super) struct AlertWorker {
     commands: Receiver<WorkerCommand>,
     /// The rules that were saved through the server, by name. They apply beside those of its file.
     saved: BTreeMap<String, SavedRule>,
+    /// The test notifications that were asked for before the receivers had started. A server
+    /// answers requests while it is still reading its saved rules.
+    early_tests: usize,
 }
 
 impl AlertWorker {
     pub fn new(context: Arc<ServiceContext>, commands: Receiver<WorkerCommand>) -> Self {
-        Self { context, commands, saved: BTreeMap::new() }
+        Self { context, commands, saved: BTreeMap::new(), early_tests: 0 }
     }
 
     pub fn run(mut self, options: ServiceOptions) {
@@ -69,6 +72,9 @@ impl AlertWorker {
         };
         let mut participant = options.participant;
         self.reconfigure(&mut dispatcher, silences, participant.as_ref());
+        for _ in 0..self.early_tests {
+            send_test(&dispatcher);
+        }
 
         loop {
             match dispatcher.round(participant.as_ref()) {
@@ -104,7 +110,7 @@ impl AlertWorker {
                         return Some(silences);
                     }
                 }
-                WorkerCommand::SendTest => {}
+                WorkerCommand::SendTest => self.early_tests += 1,
                 WorkerCommand::Stop => return None,
             }
         }
