@@ -12,6 +12,8 @@ use tidewire_tests::{
     Child, CommandOutput, Server, SmallDisk, binary, cli, scratch, text, tidewire, until,
 };
 
+use crate::resources::node_pid;
+
 const NOBODY: u32 = 65534;
 
 /// What `health` says of one process. Other tests may be running commands too.
@@ -66,14 +68,6 @@ fn a_launch_is_unhealthy_once_a_node_has_failed() {
     until("the launch has ended", || up.ended());
 }
 
-fn only_child_of(pid: i32) -> i32 {
-    let mut children = String::new();
-    for thread in std::fs::read_dir(format!("/proc/{pid}/task")).unwrap() {
-        children += &std::fs::read_to_string(thread.unwrap().path().join("children")).unwrap();
-    }
-    children.trim().parse().unwrap()
-}
-
 #[test]
 fn a_node_of_a_launch_that_hangs_is_reported() {
     let dir = scratch();
@@ -85,7 +79,7 @@ fn a_node_of_a_launch_that_hangs_is_reported() {
     let up = Child::spawn(&mut tidewire(&["up", text(&file), "--for", "0", "-o", text(&run)]));
     await_problem(up.pid(), &Value::Null);
 
-    let recorder = only_child_of(up.pid());
+    let recorder = node_pid(&up, "recorder").cast_signed();
     let signal = |signal| kill_process(Pid::from_raw(recorder).unwrap(), signal).unwrap();
     signal(Signal::STOP);
     await_problem(recorder, &json!("no_answer"));

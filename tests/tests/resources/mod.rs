@@ -157,20 +157,8 @@ impl Run {
         index().unwrap_or_else(|| panic!("no `{prefix}` in {:#?}", self.steps()))
     }
 
-    /// The process of a node on the launcher's host, or of its controller.
     fn pid(&self, node: &str) -> u32 {
-        // The controller is known by an argument, and a node by a variable.
-        let marker = match node {
-            "controller" => "\0control\0".to_owned(),
-            _ => format!("TIDEWIRE_NODE={node}\0"),
-        };
-        let is_node = |pid: &u32| {
-            let is_child = proc_status(*pid, "PPid") == self.launcher.pid().to_string();
-            let invocation =
-                read(format!("/proc/{pid}/environ")) + &read(format!("/proc/{pid}/cmdline"));
-            is_child && invocation.contains(&marker)
-        };
-        wait_for(&format!("{node} runs"), || process_ids_in("/proc").into_iter().find(is_node))
+        node_pid(&self.launcher, node)
     }
 
     /// Presses Ctrl-C, and waits until the launcher has ended.
@@ -187,6 +175,22 @@ impl Run {
 /// Reads a file as text. A missing file is empty.
 fn read(path: impl AsRef<Path>) -> String {
     String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
+}
+
+/// The process of a node on the launcher's host, or of its controller.
+pub(crate) fn node_pid(launcher: &Child, node: &str) -> u32 {
+    // The controller is known by an argument, and a node by a variable.
+    let marker = match node {
+        "controller" => "\0control\0".to_owned(),
+        _ => format!("TIDEWIRE_NODE={node}\0"),
+    };
+    let is_node = |pid: &u32| {
+        let is_child = proc_status(*pid, "PPid") == launcher.pid().to_string();
+        let invocation =
+            read(format!("/proc/{pid}/environ")) + &read(format!("/proc/{pid}/cmdline"));
+        is_child && invocation.contains(&marker)
+    };
+    wait_for(&format!("{node} runs"), || process_ids_in("/proc").into_iter().find(is_node))
 }
 
 /// Lists the processes in `/proc`, or the threads in `/proc/PID/task`.
