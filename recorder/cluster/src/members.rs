@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use openraft::{BasicNode, Membership};
 use tidewire_store::replication::{Member, MembershipError};
 
 use crate::recorder::Recorder;
@@ -67,7 +68,7 @@ impl Recorder {
                 address: node.addr.clone(),
                 here: *id == self.node_id,
                 leads: Some(*id) == metrics.current_leader,
-                votes: membership.voter_ids().any(|voter| voter == *id),
+                votes: is_full_voter(membership, *id),
                 leaves: leaving.contains(id),
                 ..Member::default()
             };
@@ -92,11 +93,7 @@ impl Recorder {
 
         // IMPORTANT: a membership change takes effect before it is committed, so it must not be
         // proposed without a quorum.
-        let voters = members.iter().filter(|member| member.votes).count();
-        let responding = members.iter().filter(|member| member.votes && member.answers).count();
-        if 2 * responding <= voters {
-            return Err(MembershipError::Alone(format!("{responding} of {voters}")));
-        }
+        require_quorum(self.membership().membership(), &members)?;
 
         let Some(this_member) = members.iter().find(|member| member.here) else {
             return Err(MembershipError::Alone("this recorder has not joined yet".into()));
@@ -107,6 +104,32 @@ impl Recorder {
             other => Err(MembershipError::Alone(Response::error_text(other))),
         }
     }
+}
+
+/// While Raft changes the voters, it needs a majority of both the old and the new ones. A recorder
+/// that is only among the new ones cannot yet stand in for one that stops, so it is not counted.
+fn is_full_voter(membership: &Membership<u64, BasicNode>, node: u64) -> bool {
+    let voter_sets = membership.get_joint_config();
+    !voter_sets.is_empty() && voter_sets.iter().all(|voters| voters.contains(&node))
+}
+
+/// Fails unless a majority of the voters responds. While they change, that goes for both the old
+/// and the new ones.
+fn require_quorum(
+    membership: &Membership<u64, BasicNode>,
+    members: &[Member],
+) -> Result<(), MembershipError> {
+    let responds = |node: &&BasicNode| {
+        members.iter().any(|member| member.address == node.addr && member.answers)
+    };
+    for voters in membership.get_joint_config() {
+        let nodes = voters.iter().filter_map(|id| membership.get_node(id));
+        let responding = nodes.filter(responds).count();
+        if 2 * responding <= voters.len() {
+            return Err(MembershipError::Alone(format!("{responding} of {}", voters.len())));
+        }
+    }
+    Ok(())
 }
 
 /// Adds what a member has reported about itself. Its lag is counted from `last_index`.
@@ -124,4 +147,51 @@ fn with_status(member: Member, status: NodeStatus, last_index: u64) -> (Member, 
         ..member
     };
     (member, health)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use super::*;
+
+    /// A group of the members 1 to 4, whose addresses are their ids.
+    fn membership(voter_sets: &[&[u64]]) -> Membership<u64, BasicNode> {
+        let voter_sets = voter_sets.iter().map(|ids| BTreeSet::from_iter(ids.iter().copied()));
+        let nodes: BTreeMap<_, _> = (1..=4).map(|id| (id, BasicNode::new(id))).collect();
+        Membership::new(voter_sets.collect(), nodes)
+    }
+
+    fn full_voters(voter_sets: &[&[u64]]) -> Vec<u64> {
+        (1..=4).filter(|id| is_full_voter(&membership(voter_sets), *id)).collect()
+    }
+
+    fn has_quorum(voter_sets: &[&[u64]], responding: &[u64]) -> bool {
+        let member = |id: u64| Member {
+            address: id.to_string(),
+            answers: responding.contains(&id),
+            ..Member::default()
+        };
+        require_quorum(&membership(voter_sets), &[1, 2, 3, 4].map(member)).is_ok()
+    }
+
+    #[test]
+    fn a_new_voter_counts_once_the_change_is_complete() {
+        assert_eq!(full_voters(&[&[1, 2], &[1, 2, 3]]), [1, 2]);
+        assert_eq!(full_voters(&[&[1, 2, 3]]), [1, 2, 3]);
+    }
+
+    #[test]
+    fn a_voter_that_is_being_removed_does_not_count() {
+        assert_eq!(full_voters(&[&[1, 2, 3], &[1, 2]]), [1, 2]);
+    }
+
+    #[test]
+    fn a_change_of_voters_needs_a_majority_of_the_old_and_of_the_new() {
+        assert!(has_quorum(&[&[1, 2, 3]], &[2, 3]));
+        assert!(!has_quorum(&[&[1, 2, 3]], &[3, 4]), "a learner does not count");
+        assert!(has_quorum(&[&[1, 2], &[1, 2, 3]], &[1, 2]));
+        assert!(!has_quorum(&[&[1, 2], &[1, 2, 3]], &[2, 3]), "too few of the old");
+        assert!(!has_quorum(&[&[1, 2, 3], &[1, 2, 3, 4]], &[1, 2]), "too few of the new");
+    }
 }
