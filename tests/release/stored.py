@@ -79,7 +79,8 @@ def stop(process: subprocess.Popen[bytes]) -> None:
 
 def record(old: Program) -> None:
     """Runs the demo, and adds a slow topic and a table to its recording."""
-    old.run("demo", "--for", "5s", "-o", DEMO, "view:=false")
+    # Releases are built without optimisation. On slow cores they fall behind the market's usual rate, and then fail to stop in time.
+    old.run("demo", "--for", "5s", "-o", DEMO, "view:=false", "rate:=200")
     recorder = subprocess.Popen([old.path, "record", "-o", RECORDING], stdout=subprocess.DEVNULL)
     old.run("topic", "pub", "mode", "std_msgs/msg/Int32", "{data: 7}", "--rate", "20", "--count", "8")
     stop(recorder)
