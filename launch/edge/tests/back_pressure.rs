@@ -23,7 +23,7 @@ const BUDGET_BYTES: usize = 40 << 20;
 /// A reader withholds acknowledgments once it holds this much.
 const BEHIND_BYTES: usize = 16 << 20;
 
-/// A writer that is not held up overflows the budget many times over in this time.
+/// How long a stall lasts once the reader is behind or full.
 const STALL: Duration = Duration::from_secs(4);
 
 /// So many samples of 8 KiB would fill the whole budget.
@@ -65,7 +65,14 @@ enum Blocking {
 
 /// Records a topic through a stall. Returns how many samples are missing between the first and the
 /// last recorded one, after checking that the recorder has counted them as lost.
-fn lost_in_a_stall(topic: &str, blocking: Blocking, start_writer: impl Fn(u16) -> Child) -> u64 {
+///
+/// `history` is that of the writer: `all` or a depth.
+fn lost_in_a_stall(
+    topic: &str,
+    history: &str,
+    blocking: Blocking,
+    start_writer: impl Fn(u16) -> Child,
+) -> u64 {
     tidewire_memory::set_budget(BUDGET_BYTES);
     let domain = free_domain();
     let dir = tempfile::tempdir().unwrap();
@@ -90,6 +97,10 @@ fn lost_in_a_stall(topic: &str, blocking: Blocking, start_writer: impl Fn(u16) -
     until("the recorder is behind", || {
         tidewire_memory::used() >= BEHIND_BYTES.min(queued_before + BEHIND_BYTES / 2)
     });
+    // Nothing is lost until the reader is full, and a busy machine may take long to get there.
+    if history != "all" || blocking == Blocking::Never {
+        until("the writer to fill the reader", || tidewire_memory::used() >= BUDGET_BYTES / 2);
+    }
     std::thread::sleep(STALL);
     assert!(tidewire_memory::used() < BUDGET_BYTES);
 
@@ -117,10 +128,10 @@ fn lost_in_a_stall(topic: &str, blocking: Blocking, start_writer: impl Fn(u16) -
     missing
 }
 
-/// `history` is `all` or a depth. Returns `None` if `ddsperf` is not installed.
+/// Returns `None` if `ddsperf` is not installed.
 fn lost_from_ddsperf(history: &str, blocking: Blocking) -> Option<u64> {
     let program = Peer::program("ddsperf")?;
-    Some(lost_in_a_stall(DDSPERF_TOPIC, blocking, |domain| {
+    Some(lost_in_a_stall(DDSPERF_TOPIC, history, blocking, |domain| {
         let mut command = Command::new(&program);
         command.args(["-i", &domain.to_string(), "-k", history, "-D", "120"]);
         Child::spawn(command.args(["pub", "300Hz", "burst", "10", "size", "8k"]))
@@ -128,7 +139,7 @@ fn lost_from_ddsperf(history: &str, blocking: Blocking) -> Option<u64> {
 }
 
 fn lost_from_ros(history: &str) -> u64 {
-    lost_in_a_stall("rt/flood", Blocking::Allowed, |domain| {
+    lost_in_a_stall("rt/flood", history, Blocking::Allowed, |domain| {
         Peer::ros("kilted", domain, &["flood", history])
     })
 }

@@ -378,10 +378,12 @@ def flood(node, history):
         await_subscribers([publisher])
         text = String(data="x" * 8000)
         while True:
-            # A full history makes `publish` raise after its blocking time.
-            with contextlib.suppress(Exception):
-                publisher.publish(text)
-            time.sleep(0.0005)
+            # Bursts keep the rate up on a busy machine, where each sleep ends milliseconds late.
+            for _ in range(10):
+                # A full history makes `publish` raise after its blocking time.
+                with contextlib.suppress(Exception):
+                    publisher.publish(text)
+            time.sleep(0.005)
 
     threading.Thread(target=publish, daemon=True).start()
     return {}
