@@ -225,9 +225,12 @@ arm_16k() {
   check arm.py "$ready" "$portable" "$work/arm-16k" "$emulator/root" "$kernel"
 }
 
+# Each robot has another part in the test. They are emulated in turn, since three at once leave the office no CPU time on two cores.
 arm_fleet() {
   portable_binary tidewire-edge aarch64
-  with_aarch64 env CI=true TIDEWIRE_ROBOT_BINARY="$portable" .ci/test.sh -E 'test(the_fleet_guide_works_as_typed)'
+  for robot in ROBOT1 ROBOT2 ROBOT3; do
+    with_aarch64 env CI=true "TIDEWIRE_${robot}_BINARY=$portable" .ci/test.sh -E 'test(the_fleet_guide_works_as_typed)'
+  done
 }
 
 arm_full() {

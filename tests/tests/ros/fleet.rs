@@ -144,9 +144,9 @@ struct Robot<'a> {
 impl<'a> Robot<'a> {
     fn start(index: usize, mesh: &'a Mesh, office: &Host<'_>, up: &str) -> Self {
         let name = ROBOT_NAMES[index];
-        // The release check names the binary for aarch64.
-        let program =
-            std::env::var_os("TIDEWIRE_ROBOT_BINARY").map_or_else(edge_binary, Into::into);
+        // The release check names the binary for aarch64, as in TIDEWIRE_ROBOT1_BINARY.
+        let variable = format!("TIDEWIRE_{}_BINARY", name.to_uppercase());
+        let program = std::env::var_os(variable).map_or_else(edge_binary, Into::into);
         let host = Host::new(&mesh.hosts[OFFICE + 1 + index], &program);
         for file in ["fleet-robot.yaml", &format!("{name}.pem")] {
             std::fs::copy(office.home.path().join(file), host.home.path().join(file)).unwrap();
