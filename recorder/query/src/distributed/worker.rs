@@ -32,6 +32,7 @@ use super::nodes::RemoteScan;
 use super::peers::{POSITION_HEADER, Peers};
 use crate::rollup;
 use crate::source::{Catalog, Diagnostics, ReadScope, ReaderPool, ScanRequest};
+use crate::sql::workarounds::spill_one_batch_per_file;
 use crate::sql::{ScanExec, Sessions, Shortcuts, register_functions};
 
 /// Accepts connections from peers for as long as the engine exists.
@@ -74,6 +75,8 @@ async fn start_session(
     let codec = ScanCodec { worker: Some(Arc::new(worker)) };
     let builder = context.builder.with_distributed_user_codec(codec);
     let mut state = builder.with_distributed_worker_plan_rewrite_handler(apply_shortcuts).build();
+    // The coordinator's options do not reach this session.
+    spill_one_batch_per_file(state.config_mut());
     register_functions(&mut state)?;
     rollup::register(&mut state)?;
     Ok(state)

@@ -101,6 +101,7 @@ fn session_config() -> SessionConfig {
         // `syntax::subquery_order` removes these sorts, but only where the order cannot matter.
         .set_bool("datafusion.sql_parser.enable_subquery_sort_elimination", false)
         .with_default_catalog_and_schema(names::CATALOG, names::SCHEMA);
-    let config = workarounds::without_top_groups(asof::configure(config));
+    let mut config = workarounds::without_top_groups(asof::configure(config));
+    workarounds::spill_one_batch_per_file(&mut config);
     workarounds::nullability::without_nullability_check(config)
 }

@@ -1,4 +1,4 @@
-//! Corrections of wrong results in DataFusion, one module for each.
+//! Corrections of wrong results and hangs in DataFusion, one module for each.
 //!
 //! `tests/all/workarounds` runs each fault on plain DataFusion. Such a test fails once a new
 //! version has the right result, and the module that it names can then be deleted.
@@ -7,6 +7,7 @@
 //!
 //! | stage | where its corrections are listed |
 //! |---|---|
+//! | the session's options | `session`, which calls the exports below |
 //! | the session's functions | `functions` |
 //! | the syntax tree and the first plan | the engine's planner, which calls the exports below |
 //! | planning, with retries | `repeated_columns`, which calls `false_keys`, then `cast_names` |
@@ -73,6 +74,7 @@ mod shift;
 pub(crate) mod show_columns;
 mod signed_ranks;
 mod simplifications;
+mod spill_deadlock;
 mod subqueries;
 mod subquery_order;
 mod top_groups;
@@ -98,6 +100,7 @@ pub(crate) use repeated_columns::plan_statement;
 pub(crate) use result_columns::{mark_result_columns, resolve_result_columns};
 pub(crate) use shadowed_sort_key::rename_sort_keys;
 pub(crate) use signed_ranks::compute_with_signed_ranks;
+pub(crate) use spill_deadlock::spill_one_batch_per_file;
 pub(crate) use top_groups::without_top_groups;
 pub(crate) use union_types::with_current_schema;
 pub(crate) use window_partitions::SORTED_PARTITIONS;

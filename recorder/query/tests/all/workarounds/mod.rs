@@ -8,6 +8,7 @@ mod aggregates;
 mod plans;
 mod relational;
 mod show_columns;
+mod spill_deadlock;
 mod types;
 
 use datafusion::arrow::util::display::array_value_to_string;
