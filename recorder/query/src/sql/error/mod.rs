@@ -8,7 +8,7 @@ pub(super) mod debug_text;
 mod wording;
 
 use std::error::Error;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
 use datafusion::arrow::error::ArrowError;
@@ -42,6 +42,7 @@ impl QueryError {
             DataFusionError::IoError(error) if error.kind() == ErrorKind::StorageFull => {
                 Self::Plan(out_of_disk_message(&error.to_string()))
             }
+            error if is_out_of_files(&error) => Self::Plan(out_of_files_message()),
             DataFusionError::SQL(error, _) => syntax_error(&error, sql, tables),
             DataFusionError::SchemaError(error, _) => schema_error(*error),
             DataFusionError::External(error) => external_error(error, sql, tables),
@@ -87,6 +88,27 @@ fn out_of_disk_message(what: &str) -> String {
     )
 }
 
+/// A spill file is opened twice. Both errors lose their number, so only their text tells.
+fn is_out_of_files(error: &DataFusionError) -> bool {
+    const CAUSE: &str = "Too many open files";
+    match error {
+        DataFusionError::IoError(error) => error.to_string().starts_with(CAUSE),
+        DataFusionError::Execution(text) => {
+            text.contains("Failed to create partition file") && text.contains(CAUSE)
+        }
+        _ => false,
+    }
+}
+
+fn out_of_files_message() -> String {
+    format!(
+        "too many open files for the statement's temporary files in {}\n  hint: raise the limit \
+         of open files (`ulimit -SHn`, or LimitNOFILE= in the service), or allow more memory \
+         (`--memory`)",
+        memory::spill_directory().display()
+    )
+}
+
 /// Strips context and diagnostics from an error.
 fn root_cause(error: DataFusionError) -> DataFusionError {
     match error {
@@ -111,12 +133,15 @@ fn root_cause(error: DataFusionError) -> DataFusionError {
     }
 }
 
-/// Copies an error that has other owners, since errors cannot be cloned. An exhausted resource and
-/// some errors of the store keep their type, and the others only their text.
+/// Copies an error that has other owners, since errors cannot be cloned. An exhausted resource, an
+/// I/O error and some errors of the store keep their type, and the others only their text.
 fn copy_of(error: &DataFusionError) -> DataFusionError {
     match error {
         DataFusionError::ResourcesExhausted(what) => {
             DataFusionError::ResourcesExhausted(what.clone())
+        }
+        DataFusionError::IoError(error) => {
+            DataFusionError::IoError(io::Error::new(error.kind(), error.to_string()))
         }
         DataFusionError::External(error) => {
             match error.downcast_ref().and_then(copy_of_store_error) {
@@ -208,5 +233,33 @@ fn schema_error(error: SchemaError) -> QueryError {
             field.name
         )),
         other => QueryError::Plan(wording::readable(&other.to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::*;
+
+    /// Checks the error as its only owner gets it, and as one of several threads does.
+    #[track_caller]
+    fn assert_remedy(failure: impl Fn() -> DataFusionError, remedy: &str) {
+        let of_other_thread = Arc::new(failure());
+        for error in [failure(), DataFusionError::Shared(of_other_thread.clone())] {
+            let message = QueryError::from_datafusion(error, "", &[], 0).to_string();
+            assert!(message.contains(remedy), "{message}");
+        }
+    }
+
+    #[test]
+    fn a_spill_that_fails_names_a_remedy() {
+        let cause = io::Error::from(Errno::MFILE);
+        let first_open = format!("{cause} at path \"spill\"");
+        let second_open = format!("Failed to create partition file at \"spill\": {cause:?}");
+
+        assert_remedy(|| io::Error::other(first_open.clone()).into(), "LimitNOFILE");
+        assert_remedy(|| DataFusionError::Execution(second_open.clone()), "LimitNOFILE");
+        assert_remedy(|| DataFusionError::IoError(Errno::NOSPC.into()), "set TMPDIR");
     }
 }
