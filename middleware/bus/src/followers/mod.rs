@@ -218,7 +218,8 @@ fn has_pending_matches(writer: &WriterCore, matched: &[Guid]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tidewire_transport::dds::DdsOptions;
+    use tidewire_shm::{ShmDomain, ShmOptions};
+    use tidewire_transport::dds::{DdsEvent, DdsOptions, RemoteParticipant};
 
     use super::marker::parse_marker_topic;
     use super::*;
@@ -245,7 +246,22 @@ mod tests {
             None,
             Vec::new(),
         );
-        assert!(core.followers.readers_due.lock().contains_key(&peer.prefix()));
+        assert!(core.followers.newcomers.lock().contains_key(&peer.prefix()));
+    }
+
+    #[test]
+    fn a_peer_that_dds_finds_before_it_joins_shared_memory_is_not_waited_for() {
+        let domain = crate::testing::free_domain();
+        let participant = Participant::builder().domain(domain).build().unwrap();
+        let core = &participant.core;
+        let settles_alone = core.followers.settles_at(core);
+
+        let peer = RemoteParticipant { prefix: [7; 12], name: None, vendor: [1, 0x10] };
+        core.followers.on_discovery_event(core, &DdsEvent::ParticipantFound(peer.clone()));
+        assert!(core.followers.settles_at(core) > settles_alone, "it may be on another host");
+
+        let _joined = ShmDomain::join(domain, peer.prefix, "peer", &ShmOptions::default()).unwrap();
+        assert_eq!(core.followers.settles_at(core), settles_alone);
     }
 
     #[test]

@@ -34,12 +34,24 @@ const SLOW_DISCOVERY_TIME: Duration = Duration::from_millis(1500);
 /// A participant announces its readers together, so all are known this long after the first.
 const READER_BURST_TIME: Duration = Duration::from_millis(100);
 
+/// A participant that DDS has found lately.
+pub(super) struct Newcomer {
+    found: Instant,
+    /// The time by which its readers are known.
+    readers_due: Instant,
+}
+
+impl Newcomer {
+    /// The time by which its markers and its readers are known.
+    fn known_at(&self) -> Instant {
+        self.readers_due.max(self.found + DISCOVERY_TIME)
+    }
+}
+
 pub(crate) struct FollowerTracker {
-    /// When this participant started, or last found one with which it shares no memory.
-    discovery_start: Mutex<Instant>,
-    /// For each participant on another host or of another vendor, the time by which its readers
-    /// are known. Entries that have passed are dropped when the next one is added.
-    pub(super) readers_due: Mutex<BTreeMap<Prefix, Instant>>,
+    started: Instant,
+    /// Those that are known by now are dropped when the next one is added.
+    pub(super) newcomers: Mutex<BTreeMap<Prefix, Newcomer>>,
     markers: Mutex<DiscoveryCache<Marker>>,
     topics: Mutex<DiscoveryCache<TopicInfo>>,
     /// Followers that timed out. They get a shorter timeout until they subscribe to a topic.
@@ -49,8 +61,8 @@ pub(crate) struct FollowerTracker {
 impl Default for FollowerTracker {
     fn default() -> Self {
         Self {
-            discovery_start: Mutex::new(Instant::now()),
-            readers_due: Mutex::default(),
+            started: Instant::now(),
+            newcomers: Mutex::default(),
             markers: Mutex::new(DiscoveryCache::new()),
             topics: Mutex::new(DiscoveryCache::new()),
             slow_followers: Mutex::default(),
@@ -63,17 +75,15 @@ impl FollowerTracker {
     pub fn on_discovery_event(&self, core: &ParticipantCore, event: &DdsEvent) {
         let now = Instant::now();
         match event {
-            DdsEvent::ParticipantFound(found)
-                if found.prefix != core.prefix && !core.is_local(&found.prefix) =>
-            {
-                *self.discovery_start.lock() = now;
-                let mut readers_due = self.readers_due.lock();
-                readers_due.retain(|_, due| *due > now);
-                readers_due.insert(found.prefix, now + SLOW_DISCOVERY_TIME);
+            DdsEvent::ParticipantFound(found) if found.prefix != core.prefix => {
+                let newcomer = Newcomer { found: now, readers_due: now + SLOW_DISCOVERY_TIME };
+                let mut newcomers = self.newcomers.lock();
+                newcomers.retain(|_, earlier| earlier.known_at() > now);
+                newcomers.insert(found.prefix, newcomer);
             }
             DdsEvent::ReaderFound(reader) => {
-                if let Some(due) = self.readers_due.lock().get_mut(&reader.guid.prefix()) {
-                    *due = (now + READER_BURST_TIME).min(*due);
+                if let Some(newcomer) = self.newcomers.lock().get_mut(&reader.guid.prefix()) {
+                    newcomer.readers_due = newcomer.readers_due.min(now + READER_BURST_TIME);
                 }
             }
             _ => {}
@@ -82,12 +92,16 @@ impl FollowerTracker {
 
     /// Whether discovery has had time to find all followers and readers.
     pub(super) fn has_discovery_settled(&self, core: &ParticipantCore) -> bool {
-        if core.dds.is_none() {
-            return true;
-        }
-        let now = Instant::now();
-        let knows_participants = self.discovery_start.lock().elapsed() >= DISCOVERY_TIME;
-        knows_participants && self.readers_due.lock().values().all(|due| *due <= now)
+        core.dds.is_none() || self.settles_at(core) <= Instant::now()
+    }
+
+    /// Local newcomers do not count, since shared memory knows their endpoints at once. They are
+    /// told apart only now, because DDS can find a participant before it has joined shared memory.
+    pub(super) fn settles_at(&self, core: &ParticipantCore) -> Instant {
+        let newcomers = self.newcomers.lock();
+        let remote = newcomers.iter().filter(|(prefix, _)| !core.is_local(prefix));
+        let known_at = remote.map(|(_, newcomer)| newcomer.known_at());
+        known_at.fold(self.started + DISCOVERY_TIME, Instant::max)
     }
 
     /// Whether this participant itself relays any topics.
