@@ -421,8 +421,9 @@ fn the_fleet_guide_works_as_typed() {
 
     survive_an_outage(&mesh, &office, &robots);
 
-    let listed = office.run(&guide.next("office", "fleet status")).out;
-    assert_eq!(listed.lines().filter(|line| line.contains(" up ")).count(), 3, "{listed}");
+    // A robot's samples can arrive before the office has joined it again and updated its status.
+    let fleet_status = guide.next("office", "fleet status");
+    until("all robots are up", || office.run(&fleet_status).out.matches(" up ").count() == 3);
 
     let answers = office.run(&guide.next("office", "query")).out;
     assert_answers_cover_all_robots(&answers, &robots);
