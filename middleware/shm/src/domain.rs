@@ -103,7 +103,7 @@ pub struct LocalEndpoint {
 
 impl ShmDomain {
     /// Joins `domain` as the participant `prefix`, named `name` (at most 256 bytes). Call this
-    /// before the participant appears in DDS discovery, so that no reader treats it as remote.
+    /// before the participant has a DDS endpoint, so that no reader treats it as remote.
     ///
     /// # Errors
     /// [`ShmError::Permission`] if the directory belongs to another user,
